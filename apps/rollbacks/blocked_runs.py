@@ -70,12 +70,19 @@ def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
             url=rollback.get_absolute_url(),
             environments=[run.environment for run in runs],
             auto_resumes=rollback.state in PROGRESSING_STATES,
-            connection_ids=frozenset().union(
-                *(get_pending_connection_ids(run, run.steps.all()) for run in runs if run.state not in FINAL_STATES)
-            ),
+            connection_ids=_collect_pending_connection_ids(runs),
         )
         for rollback, runs in runs_by_rollback.items()
     ]
+
+
+def _collect_pending_connection_ids(runs: Sequence[Rollback]) -> frozenset[str]:
+    """Return the IDs of the connections through which unfinished runs still have changes to make."""
+    connection_ids: set[str] = set()
+    for run in runs:
+        if run.state not in FINAL_STATES:
+            connection_ids.update(get_pending_connection_ids(run, run.steps.all()))
+    return frozenset(connection_ids)
 
 
 def filter_blocked_by(freeze: Freeze, all_blocked: Sequence[BlockedRun]) -> list[BlockedRun]:
@@ -86,7 +93,9 @@ def filter_blocked_by(freeze: Freeze, all_blocked: Sequence[BlockedRun]) -> list
 
 
 def _is_blocked_by(freeze: Freeze, run: BlockedRun) -> bool:
-    return any(map(freeze.covers, run.environments)) or bool(freeze.also_holds & run.connection_ids)
+    covers_environment = any(freeze.covers(environment) for environment in run.environments)
+    blocks_shared_connection = any(connection_id in freeze.also_holds for connection_id in run.connection_ids)
+    return covers_environment or blocks_shared_connection
 
 
 def list_resuming_runs(
@@ -110,15 +119,19 @@ def describe_lift_effects(freeze: Freeze) -> str:
     if freeze.stops != "rollbacks":
         return "The freeze will no longer block the deploy gate."
     all_blocked = list_freezable_runs(freeze.organisation_id)
-    active_freezes = attach_shared_connections(
-        list(Freeze.objects.active().filter(organisation_id=freeze.organisation_id))
-    )
+    active_freezes = list(Freeze.objects.active().filter(organisation_id=freeze.organisation_id))
+    attach_shared_connections(active_freezes)
+    # Use the instance of this freeze that has its shared connections attached.
     freeze = next((candidate for candidate in active_freezes if candidate.pk == freeze.pk), freeze)
     resuming = [run.title for run in list_resuming_runs(freeze, all_blocked, active_freezes)]
     not_resuming = [run.title for run in filter_blocked_by(freeze, all_blocked) if run.title not in resuming]
-    sentences = [f"Resumes immediately: {'; '.join(resuming)}." if resuming else "No runs will resume automatically."]
-    sentences += [f"Does not resume: {'; '.join(not_resuming)}."] if not_resuming else []
-    return " ".join(sentences)
+
+    description = "No runs will resume automatically."
+    if resuming:
+        description = f"Resumes immediately: {'; '.join(resuming)}."
+    if not_resuming:
+        description += f" Does not resume: {'; '.join(not_resuming)}."
+    return description
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
@@ -129,11 +142,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
         Fact("Reason for lifting", approval_request.rule_reason),
     ]
-    if freeze.group_id:
-        lift_facts.append(
-            Fact(
-                "Scope",
-                GLOBAL_LIFT_MESSAGE if is_installation_operator(approval_request.requester) else LOCAL_LIFT_MESSAGE,
-            )
-        )
+    if freeze.group_id:  # a freeze of all organisations
+        lifts_globally = is_installation_operator(approval_request.requester)
+        lift_facts.append(Fact("Scope", GLOBAL_LIFT_MESSAGE if lifts_globally else LOCAL_LIFT_MESSAGE))
     return [*lift_facts, Fact("Effect of lifting", describe_lift_effects(freeze))]

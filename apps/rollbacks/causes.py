@@ -65,7 +65,8 @@ def is_fixable(cause: Cause | None) -> bool:
 def describe(cause: Cause, attempt_count: int = 1) -> str:
     """Describe the provider's response: "Vercel returned 500 on 5 attempts: “Internal error”."."""
     text = SUMMARIES[cause["category"]].format(provider=cause["provider"])
-    if (status := cause["status"]) and status >= 300:  # some providers report errors with 200
+    status = cause["status"]
+    if status and status >= 300:  # omit a 2xx status, with which some providers report errors
         text = f"{text} ({status})" if is_fixable(cause) else f"{cause['provider']} returned {status}"
     text += PHASE_CLAUSES.get(cause["phase"], "")
     if attempt_count > 1:

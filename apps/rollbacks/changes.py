@@ -48,14 +48,16 @@ def get_changes(steps: Sequence[Step], plan: PlanDocument) -> list[Change]:
         for step in steps
         if step.kind in CHANGING_KINDS and step.role not in MESSAGE_ROLES
     }
+
     # A toggle that the run switched on and off again, such as a maintenance page, leaves nothing behind.
     for step in steps:
         toggle = planned[step.position].get("turns_off")
         if not toggle or step.state != StepState.SUCCEEDED:
             continue
         for change in list(changes.values()):
-            is_toggle = change.position < step.position and planned[change.position].get("turns_on") == toggle
-            if is_toggle and change.effect != Effect.UNCHANGED:
+            turned_it_on = change.position < step.position and planned[change.position].get("turns_on") == toggle
+            if turned_it_on and change.effect != Effect.UNCHANGED:
+                # Report the pair as one reverted change, without the step that turned the toggle off.
                 changes[change.position] = Change(change.position, change.name, Effect.UNDONE, change.parts)
                 changes.pop(step.position, None)
     return list(changes.values())
@@ -69,11 +71,12 @@ def group_by_effect(changes: Sequence[Change]) -> list[tuple[Effect, list[Change
 
 def summarize(changes: Sequence[Change]) -> str:
     """Return a sentence per effect that may outlast the run, or an empty string if there is none."""
-    return " ".join(
-        f"{effect.label}: {'; '.join(map(str, group))}."
-        for effect, group in group_by_effect(changes)
-        if effect not in {Effect.UNDONE, Effect.UNCHANGED}
-    )
+    sentences = []
+    for effect, group in group_by_effect(changes):
+        if effect not in {Effect.UNDONE, Effect.UNCHANGED}:
+            names = "; ".join(str(change) for change in group)
+            sentences.append(f"{effect.label}: {names}.")
+    return " ".join(sentences)
 
 
 def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
@@ -84,12 +87,13 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
     failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
     if failed is None or failed.kind != "action":
         return ""
-    has_changes = any(
-        change.effect == Effect.PARTIAL if change.position == failed.position else change.effect != Effect.UNCHANGED
-        for change in changes
-    )
-    if not has_changes:
+    own_changes = [change for change in changes if change.position == failed.position]
+    other_changes = [change for change in changes if change.position != failed.position]
+    is_partly_applied = any(change.effect == Effect.PARTIAL for change in own_changes)
+    has_other_changes = any(change.effect != Effect.UNCHANGED for change in other_changes)
+    if not is_partly_applied and not has_other_changes:
         return ""
+
     description = f"Step {failed.position} failed: {failed.name}."
     attempts = [attempt for attempt in failed.attempts.all() if attempt.kind == "apply"]
     last = max(attempts, key=lambda attempt: attempt.intended_at, default=None)
@@ -111,29 +115,41 @@ def is_marked_done(step: Step) -> bool:
 
 
 def get_step_change(step: Step, planned: StepSpec) -> Change:
-    """Derive a step's effect from its state and attempts."""
+    """Derive a step's effect from its state and attempts. A part is one item that the step changes, such as a flag."""
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-    applied = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
-    ambiguous = {attempt.part for attempt in attempts if attempt.state in POSSIBLY_APPLIED_STATES} - applied
+    applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
+    possibly_applied_parts = {attempt.part for attempt in attempts if attempt.state in POSSIBLY_APPLIED_STATES}
+    ambiguous_parts = possibly_applied_parts - applied_parts
+    was_fully_accepted = bool(applied_parts) and step.applied_at is not None
     undo_sent = any(
         attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
     )
+
     if step.compensated:
-        effect = Effect.UNKNOWN if ambiguous else Effect.UNDONE
+        effect = Effect.UNKNOWN if ambiguous_parts else Effect.UNDONE
     elif undo_sent:
         effect = Effect.UNKNOWN
     elif is_marked_done(step):
         effect = Effect.MANUAL
     elif step.state == StepState.SUCCEEDED:
-        nothing_to_do = not attempts and set(planned["parts"]) <= set(step.baseline.get("already", []))
-        effect = Effect.UNCHANGED if nothing_to_do else Effect.CHANGED
-    elif ambiguous or (applied and step.applied_at):  # every request was accepted, but verification did not pass
+        effect = Effect.UNCHANGED if not attempts and _was_already_in_place(step, planned) else Effect.CHANGED
+    elif ambiguous_parts or was_fully_accepted:  # even if every request was accepted, verification did not pass
         effect = Effect.UNKNOWN
+    elif applied_parts or any(attempt.is_partial for attempt in attempts):
+        effect = Effect.PARTIAL
     else:
-        effect = Effect.PARTIAL if applied or any(attempt.is_partial for attempt in attempts) else Effect.UNCHANGED
-    return Change(step.position, step.name, effect, tuple(sorted(filter(None, applied | ambiguous))))
+        effect = Effect.UNCHANGED
+
+    named_parts = sorted(part for part in applied_parts | ambiguous_parts if part)
+    return Change(step.position, step.name, effect, tuple(named_parts))
+
+
+def _was_already_in_place(step: Step, planned: StepSpec) -> bool:
+    """Return True if every planned part was in its target state before the step ran."""
+    satisfied_parts = step.baseline.get("already", [])
+    return all(part in satisfied_parts for part in planned["parts"])
 
 
 def _manual_effect(step: Step) -> Effect:

@@ -71,7 +71,7 @@ def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
     owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""
     text = f"Review revision {run.revision.number} of the playbook “{definition.name}” for gaps and errors.{owner_note}"
-    # The review's due date is stored on the playbook.
+    # The item needs no due date, because the playbook stores when its review is due.
     return {"text": text[:MAX_ITEM_LENGTH], "role": role.slug if role else ""}
 
 

@@ -80,8 +80,10 @@ def on_start_rejected(approval_request: ApprovalRequest, by: Person) -> None:
 
 
 def _coordinate_if_decided(approval_request: ApprovalRequest) -> None:
+    """Advance the run's group, if it has one, once none of its members awaits approval."""
     if approval_request.joint_id is None:
         return
     members = Rollback.objects.filter(group__joint_approval_id=approval_request.joint_id)
     if not members.filter(state=RollbackState.AWAITING_APPROVAL).exists():
-        coordinator.coordinate(members.values_list("group_id", flat=True)[0])
+        group_id = members.values_list("group_id", flat=True)[0]  # the same for all members
+        coordinator.coordinate(group_id)

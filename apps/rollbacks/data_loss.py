@@ -22,25 +22,27 @@ def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Load what `get_losses` needs. Plans and steps are read only for incomplete runs with a planned loss."""
     plan = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
     steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__approval_request__losses=[])
+    needs_plan = HAS_PLANNED_LOSS & Q(_is_incomplete("pk"))
     return (
         runs.select_related("approval_request")
-        .annotate(incomplete_plan=Case(When(HAS_PLANNED_LOSS & Q(_is_incomplete("pk")), then=plan)))
+        .annotate(incomplete_plan=Case(When(needs_plan, then=plan)))
         .prefetch_related(Prefetch("steps", steps.prefetch_related("attempts"), to_attr="loss_steps"))
     )
 
 
 def get_losses(run: Any) -> list[str]:
     """Return the losses of a run from `prefetch_loss_data`. Those that may not have happened are marked."""
-    if run.incomplete_plan is None or not run.loss_steps:
+    if run.incomplete_plan is None or not run.loss_steps:  # a complete run caused every approved loss
         return list(run.approval_request.losses)
     return _losses_of_steps(run.loss_steps, parse_plan(run.incomplete_plan))
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Add the boolean alias `lost_data`. Evaluates the incomplete runs that have a planned loss."""
+    """Add the boolean alias `lost_data`. Queries the incomplete runs at once, to find those that avoided their loss."""
     incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "approval_request__losses")
-    lossless = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
-    return runs.alias(lost_data=Case(When(HAS_PLANNED_LOSS & ~Q(pk__in=lossless), then=True), default=False))
+    lossless_ids = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
+    has_lost_data = HAS_PLANNED_LOSS & ~Q(pk__in=lossless_ids)
+    return runs.alias(lost_data=Case(When(has_lost_data, then=True), default=False))
 
 
 def _is_incomplete(run_field: str) -> Exists:
@@ -55,17 +57,27 @@ def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
+    compensated = {step.position for step in steps if step.compensated}
+    still_in_effect = completed - compensated
+
     # A loss named by the playbook, the release or the schema check has no step of its own. It follows from the
     # steps that replace the release or destroy data, and does not necessarily outlast their compensation.
-    main_steps = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)} or set(effects)
-    compensated = {step.position for step in steps if step.compensated}
+    main_steps = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)}
+    if not main_steps:
+        main_steps = set(effects)
+
     losses = []
     for loss in plan["losses"]:
         own_steps = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
-        confirmed = own_steps & completed if own_steps else main_steps <= completed - compensated
-        if confirmed:
+        if own_steps:
+            is_confirmed = any(position in completed for position in own_steps)
+            is_possible = any(position in may_have_run for position in own_steps)
+        else:
+            is_confirmed = all(position in still_in_effect for position in main_steps)
+            is_possible = any(position in may_have_run for position in main_steps)
+        if is_confirmed:
             losses.append(loss)
-        elif (own_steps or main_steps) & may_have_run:
+        elif is_possible:
             losses.append(f"{loss.rstrip('.')} (unconfirmed)")
     return losses
 

@@ -27,11 +27,12 @@ def list_dependents(service: Service, viewer: Principal) -> list[Dependent]:
     """Return the active dependents that the viewer can see, direct ones first. At most two queries."""
     dependency_by_dependent = dict(_walk_dependents(service))
     visible_services = Service.objects.visible_to(viewer).in_bulk(dependency_by_dependent)
-    dependents = [
-        Dependent(visible_services[dependent_id], dependency_id == service.pk, visible_services.get(dependency_id))
-        for dependent_id, dependency_id in dependency_by_dependent.items()
-        if dependent_id in visible_services
-    ]
+    dependents = []
+    for dependent_id, dependency_id in dependency_by_dependent.items():
+        if dependent_id in visible_services:
+            is_direct = dependency_id == service.pk
+            via = visible_services.get(dependency_id)
+            dependents.append(Dependent(visible_services[dependent_id], is_direct, via))
     return sorted(dependents, key=lambda dependent: (not dependent.is_direct, dependent.service.name.casefold()))
 
 
@@ -43,7 +44,9 @@ def _walk_dependents(service: Service) -> Iterator[tuple[UUID, UUID]]:
     dependent_ids = defaultdict(list)
     for dependency_id, dependent_id in edges.order_by("service_id").values_list("internal_service_id", "service_id"):
         dependent_ids[dependency_id].append(dependent_id)
-    visited_ids, pending_ids = {service.pk}, deque([service.pk])
+
+    visited_ids = {service.pk}
+    pending_ids = deque([service.pk])
     while pending_ids:
         dependency_id = pending_ids.popleft()
         for dependent_id in dependent_ids[dependency_id]:

@@ -61,6 +61,7 @@ class EffectSummary:
             for request in self.in_flight
             if request.until
         ]
+        # An in-flight request has no deadline while its outcome is being reconciled.
         reconciling = [request.position for request in self.in_flight if not request.until]
         groups = (
             ("sent, not yet verified", self.unverified),
@@ -74,7 +75,8 @@ class EffectSummary:
         )
         group_facts = [EffectFact(label, format_steps(positions)) for label, positions in groups if positions]
         verified = [position for position in self.applied if position not in self.unverified]
-        return [EffectFact("completed", format_steps(verified) if verified else "none"), *group_facts, *running_facts]
+        completed_fact = EffectFact("completed", format_steps(verified) if verified else "none")
+        return [completed_fact, *group_facts, *running_facts]
 
 
 GROUPS = ("applied", "partially_applied", "unclear", "skipped", "undo_unverified", "undone", "not_applied")
@@ -83,31 +85,38 @@ GROUPS = ("applied", "partially_applied", "unclear", "skipped", "undo_unverified
 def summarise_effects(steps: Iterable[Step]) -> EffectSummary:
     """Group a run's steps by outcome. Runs no queries if the attempts are prefetched."""
     positions_by_group: dict[str, list[int]] = {name: [] for name in GROUPS}
-    in_flight, unverified = [], set()
+    in_flight = []
+    unverified = []
     for step in steps:
-        if step.state != StepState.SUCCEEDED:
-            unverified.add(step.position)
         attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-        if open_attempt := next((attempt for attempt in attempts if attempt.state in OPEN_ATTEMPT_STATES), None):
-            in_flight.append(InFlightRequest(step.position, _get_deadline(open_attempt)))
-        else:
-            positions_by_group[_classify_step(step, attempts)].append(step.position)
-    unproven = [position for position in positions_by_group["applied"] if position in unverified]
-    return EffectSummary(in_flight=in_flight, unverified=unproven, **positions_by_group)
+        open_attempts = [attempt for attempt in attempts if attempt.state in OPEN_ATTEMPT_STATES]
+        if open_attempts:
+            in_flight.append(InFlightRequest(step.position, _get_deadline(open_attempts[0])))
+            continue
+        group = _classify_step(step, attempts)
+        positions_by_group[group].append(step.position)
+        if group == "applied" and step.state != StepState.SUCCEEDED:
+            unverified.append(step.position)
+    return EffectSummary(in_flight=in_flight, unverified=unverified, **positions_by_group)
 
 
 def format_ranges(positions: Sequence[int]) -> str:
     """Format positions compactly, with three or more consecutive ones as a range: "1, 3–5"."""
     sequences: list[list[int]] = []
     for position in positions:
-        if sequences and sequences[-1][-1] == position - 1:
+        continues_sequence = bool(sequences) and sequences[-1][-1] == position - 1
+        if continues_sequence:
             sequences[-1].append(position)
         else:
             sequences.append([position])
-    return ", ".join(
-        f"{sequence[0]}–{sequence[-1]}" if len(sequence) > 2 else ", ".join(map(str, sequence))
-        for sequence in sequences
-    )
+
+    labels = []
+    for sequence in sequences:
+        if len(sequence) >= 3:
+            labels.append(f"{sequence[0]}–{sequence[-1]}")
+        else:
+            labels.extend(str(position) for position in sequence)
+    return ", ".join(labels)
 
 
 def format_steps(positions: Sequence[int]) -> str:
@@ -125,16 +134,18 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
         return "skipped"
     if step.compensated:
         return "undone"
-    if any(
-        attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
-    ):
+    undo_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "compensate"]
+    if any(attempt.state in POSSIBLY_APPLIED_STATES for attempt in undo_attempts):
         return "undo_unverified"
     if step.state == StepState.SUCCEEDED or step.applied_at:
         return "applied"
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
-    if any(attempt.state == AttemptState.CONFLICT and attempt.part not in applied_parts for attempt in attempts):
+    conflicting_parts = {attempt.part for attempt in attempts if attempt.state == AttemptState.CONFLICT}
+    if any(part not in applied_parts for part in conflicting_parts):
         return "unclear"
-    return "partially_applied" if applied_parts or any(attempt.is_partial for attempt in attempts) else "not_applied"
+    if applied_parts or any(attempt.is_partial for attempt in attempts):
+        return "partially_applied"
+    return "not_applied"
 
 
 NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
@@ -147,8 +158,9 @@ def describe_uninterruptible_step(step: Step, spec: StepSpec) -> str:
     """
     if spec.get("interruptible", True) or step.state not in STEP_IN_PROGRESS_STATES:
         return ""
-    sent = any(attempt.state not in NOT_APPLIED_STATES for attempt in step.attempts.all())
-    if step.state != StepState.VERIFYING and not sent:
+    may_be_applied = any(attempt.state not in NOT_APPLIED_STATES for attempt in step.attempts.all())
+    has_reached_provider = step.state == StepState.VERIFYING or may_be_applied
+    if not has_reached_provider:
         return ""
     provider_name = registry.get_provider(spec["provider"]).name
     return (
@@ -193,10 +205,8 @@ def list_part_results(step: Step, spec: StepSpec) -> list[dict[str, str]]:
 
 def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
     apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-    return {
-        attempt.part: attempt
-        for attempt in sorted(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
-    }
+    oldest_first = sorted(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
+    return {attempt.part: attempt for attempt in oldest_first}  # later attempts overwrite earlier ones
 
 
 def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:

@@ -81,7 +81,8 @@ def find_code_changes(live: Deployment, target: Deployment, *, is_queued: bool =
 
     `is_queued` tells whether a missing comparison will be fetched.
     """
-    live_sha, target_sha = get_sha(live), get_sha(target)
+    live_sha = get_sha(live)
+    target_sha = get_sha(target)
     if not live_sha or not target_sha:
         versions = " or ".join(deployment.version for deployment in (live, target) if not get_sha(deployment))
         return CodeChanges(
@@ -89,6 +90,7 @@ def find_code_changes(live: Deployment, target: Deployment, *, is_queued: bool =
         )
     if is_same_commit(live_sha, target_sha):
         return CodeChanges(live, target, ComparisonStatus.SAME_COMMIT)
+
     comparison = Comparison.objects.filter(
         service_id=target.service_id, live_commit=live_sha, target_commit=target_sha
     ).first()
@@ -122,20 +124,28 @@ def find_fetched_changes(approval_request: ApprovalRequest) -> CodeChanges | Non
 
 def replaces_release(rollback: Rollback) -> bool:
     """Return True if the run can replace a known release, unlike one that only touches flags, caches or data."""
-    return rollback.previous_id not in (None, rollback.target_id) and any(
-        # Older plans lack `changes_release`.
-        step["kind"] == "human" or step.get("serves_traffic") or step.get("changes_release", step["kind"] == "action")
-        for step in load_plan(rollback)["steps"]
-    )
+    if rollback.previous_id is None or rollback.previous_id == rollback.target_id:
+        return False
+    for step in load_plan(rollback)["steps"]:
+        if step["kind"] == "human" or step.get("serves_traffic"):
+            return True
+        # Older plans lack `changes_release`, so assume that each of their actions does.
+        is_action = step["kind"] == "action"
+        if step.get("changes_release", is_action):
+            return True
+    return False
 
 
 def _describe_range(commit_range: dict[str, Any], pull_request_noun: str) -> str:
+    """Return a clause such as "removes 12 commits (at least 3 pull requests)"."""
     clause = f"{commit_range['verb']} {_format_count(commit_range['total'], 'commit')}"
     if not commit_range["pull_requests"]:
         return clause
-    is_partial = commit_range["pull_request_error"] or commit_range["total"] > len(commit_range["commits"])
+    is_truncated = commit_range["total"] > len(commit_range["commits"])
     pull_request_count = _format_count(len(commit_range["pull_requests"]), pull_request_noun)
-    return f"{clause} ({'at least ' if is_partial else ''}{pull_request_count})"
+    if is_truncated or commit_range["pull_request_error"]:
+        return f"{clause} (at least {pull_request_count})"
+    return f"{clause} ({pull_request_count})"
 
 
 def _format_count(count: int, noun: str) -> str:

@@ -48,7 +48,8 @@ def request_comparison(live: Deployment, target: Deployment, *, retry_before: da
 
     A failed comparison is queued again if it was last requested before `retry_before`.
     """
-    live_sha, target_sha = get_sha(live), get_sha(target)
+    live_sha = get_sha(live)
+    target_sha = get_sha(target)
     if not live_sha or not target_sha or is_same_commit(live_sha, target_sha):
         return
     key = {"service_id": target.service_id, "live_commit": live_sha, "target_commit": target_sha}

@@ -65,25 +65,29 @@ class ProjectChecks:
         """Return the live release, and the named target or else the latest usable release before the live one."""
         status, pin = self.provider.live_and_pinned(self.access)
         releases = list(status.deployments)
-        if len({release.reference for release in releases}) < len(releases):
+        releases_by_reference = {release.reference: release for release in releases}
+        if len(releases_by_reference) < len(releases):
             raise CheckFailedError("The adapter lists two releases with the same reference.")
-        live = next((release for release in releases if release.reference == status.reference), None)
+        live = releases_by_reference.get(status.reference)
         if live is None or status.moving_to:
             raise CheckFailedError("No single listed release serves all traffic. Finish any rollout or traffic split.")
+
         if target_name:
             candidates = [release for release in releases if target_name in (*release.references, release.version)]
         else:
-            older = releases[releases.index(live) + 1 :]
+            older = releases[releases.index(live) + 1 :]  # the provider lists the newest first
             candidates = [release for release in older if release.ready and release.is_candidate is not False]
         target = next((release for release in candidates if release != live), None)
         if target is None:
             raise CheckFailedError("No rollback target was found. Deploy twice, or name another release as the target.")
-        return Releases(live, target, is_held=bool(pin or status.by_hand))
+        is_auto_promotion_off = bool(pin or status.by_hand)
+        return Releases(live, target, is_held=is_auto_promotion_off)
 
     def check_observation(self, target: HostedDeployment) -> Finding:
-        """Observe twice. An unstable identity would make every rollback report drift."""
+        """Check that two observations of the inactive target agree. Otherwise every rollback would report drift."""
         call = ActionCall(ROLLBACK.name, {"deployment": target.reference})
-        first, second = (self.provider.observe(self.access, call) for _ in range(2))
+        first = self.provider.observe(self.access, call)
+        second = self.provider.observe(self.access, call)
         for observation in (first, second):
             if observation.state is not ObservedState.OTHER:
                 raise CheckFailedError(f"{get_label(target)} was not observed as inactive. {observation.summary}")
@@ -93,16 +97,18 @@ class ProjectChecks:
 
     def check_plan(self, target: HostedDeployment) -> Iterator[Finding]:
         """Yield what approvers would see, and check that an unknown release is rejected."""
-        resolved = self.provider.resolve_parameters(
-            self.access, ActionCall(ROLLBACK.name, {"deployment": target.reference})
-        )
+        call = ActionCall(ROLLBACK.name, {"deployment": target.reference})
+        resolved = self.provider.resolve_parameters(self.access, call)
         if resolved.refusals:
             raise CheckFailedError(" ".join(resolved.refusals))
-        yield from (Finding(level, message, "plan") for level, message in resolved.notes)
-        yield from (Finding("warning", message, "plan") for message in (*resolved.losses, *resolved.risks))
-        if not self.provider.resolve_parameters(
-            self.access, ActionCall(ROLLBACK.name, {"deployment": UNKNOWN_REFERENCE})
-        ).refusals:
+        for level, message in resolved.notes:
+            yield Finding(level, message, "plan")
+        for message in (*resolved.losses, *resolved.risks):
+            yield Finding("warning", message, "plan")
+
+        unknown_call = ActionCall(ROLLBACK.name, {"deployment": UNKNOWN_REFERENCE})
+        unknown_resolved = self.provider.resolve_parameters(self.access, unknown_call)
+        if not unknown_resolved.refusals:
             raise CheckFailedError("A rollback to an unknown release was not rejected.")
         yield Finding("ok", "A rollback to an unknown release is rejected.", "plan")
 
@@ -118,11 +124,13 @@ class ProjectChecks:
             deadline_seconds=self.provider.call_seconds(self.access, call) or attempt.deadline_seconds,
             baseline_readings=self.provider.observe(self.access, call).readings,
         )
+
         outcome = self.provider.apply(self.access, call, attempt)
         if outcome.kind not in (OutcomeKind.SUCCEEDED, OutcomeKind.AMBIGUOUS):
             raise CheckFailedError(outcome.message)
         yield Finding("ok" if outcome.kind is OutcomeKind.SUCCEEDED else "warning", outcome.message, action)
-        yield Finding("ok", self._wait_until_verified(call, attempt), action)
+        verification_message = self._wait_until_verified(call, attempt)
+        yield Finding("ok", verification_message, action)
 
     def _wait_until_verified(self, call: ActionCall, attempt: AttemptContext) -> str:
         deadline = time.monotonic() + self.provider.action(call.action).timeout_seconds

@@ -50,11 +50,18 @@ def _list_uses(connection: Connection) -> list[AccountUse]:
 
 
 def _get_freeze_refusal(connection: Connection) -> str:
-    """Both kinds of freeze apply, because the checks roll back and then deploy the newer release again."""
+    """Return a message if a freeze blocks the connection, or "".
+
+    Both rollback and deployment freezes apply, because the checks roll back and then deploy the newer release again.
+    """
     with transaction.atomic():  # an organisation without environments may lack the row of a global freeze
         lock_organisation(connection.organisation_id)
         join_global_freezes(connection.organisation_id)
     freezes = list(Freeze.objects.active().filter(organisation_id=connection.organisation_id))
+    # A freeze of one service or environment applies only if the connection acts on the same provider account.
     blocking = [freeze for freeze in freezes if freeze.scope not in NARROW_SCOPES]
     blocking += [block.freeze for block in find_shared_blocks(freezes) if block.connection.pk == connection.pk]
-    return f"{blocking[0].stops.capitalize()} for {format_scope(blocking[0])} are frozen." if blocking else ""
+    if not blocking:
+        return ""
+    first_freeze = blocking[0]
+    return f"{first_freeze.stops.capitalize()} for {format_scope(first_freeze)} are frozen."

@@ -33,11 +33,17 @@ class ContractSession:
     """
 
     def __init__(self, connection: Connection, *, by: Person, confirm: Confirm | None = None) -> None:
-        (permissions.may_connect(by) if confirm else permissions.may_check(by, connection)).raise_if_denied()
+        if confirm:  # the checks will change the project
+            permissions.may_connect(by).raise_if_denied()
+        else:
+            permissions.may_check(by, connection).raise_if_denied()
         provider = require_provider(connection.provider)
         if not isinstance(provider, HostingProvider):
             raise ApplicationError(f"There are no contract checks for {provider.name}. Run a drill instead.")
-        self.connection, self.by, self.confirm, self.provider = connection, by, confirm, provider
+        self.connection = connection
+        self.by = by
+        self.confirm = confirm
+        self.provider = provider
         if refusal := self._get_refusal():
             raise ApplicationError(f"{refusal} Nothing was changed.")
 
@@ -56,25 +62,33 @@ class ContractSession:
         return result == "passed"
 
     def _run_checks(self, target_name: str) -> Iterator[Finding]:
+        """Run the read-only checks and then, if there is a `confirm` callback, a real rollback."""
         self.connection = lifecycle.check(self.connection, by=self.by)
         self._require_allowed()  # the check may have revealed another name of a production project
         yield from (Finding(finding["level"], finding["message"]) for finding in self.connection.findings)
         if not self.connection.check_ok:
             raise CheckFailedError("The connection check failed.")
+
         checks = ProjectChecks(self.provider, credentials.load_config(self.connection))
         yield checks.check_discovery()
         releases = checks.select_releases(target_name)
         yield Finding("ok", f"{get_label(releases.live)} is live, and {get_label(releases.target)} is the target.")
         yield checks.check_observation(releases.target)
         yield from checks.check_plan(releases.target)
-        if self.confirm is None:
-            return
+        if self.confirm is not None:
+            yield from self._roll_back_and_forward(checks, releases, self.confirm)
+
+    def _roll_back_and_forward(self, checks: ProjectChecks, releases: Releases, confirm: Confirm) -> Iterator[Finding]:
+        """Once the user confirms, switch to the target and then back to the release that was live."""
         if releases.is_held:
             raise CheckFailedError("Auto-promotion is off, and rolling forward would turn it on. Nothing was changed.")
-        if not self.confirm(releases):
+        is_confirmed = confirm(releases)
+        if not is_confirmed:
             raise CheckFailedError("The rollback was not confirmed. Nothing was changed.")
-        if checks.select_releases(releases.target.reference).live.reference != releases.live.reference:
+        current_releases = checks.select_releases(releases.target.reference)
+        if current_releases.live.reference != releases.live.reference:
             raise CheckFailedError("The live release changed during the checks. Nothing was changed.")
+
         try:
             yield from self._switch(checks, ROLLBACK.name, releases.target)
             yield from self._switch(checks, PROMOTE.name, releases.live)

@@ -37,9 +37,12 @@ def try_admit(leased_run: LeasedRun) -> bool:
         return False
     for earlier_run in earlier_runs:
         with leased_run.fenced():
-            if not supersede(earlier_run, run):
+            is_superseded = supersede(earlier_run, run)
+            if not is_superseded:
                 return False
-    return not _was_waiting(run) or _start_or_cancel_after_wait(leased_run)
+    if _was_waiting(run):
+        return _start_or_cancel_after_wait(leased_run)
+    return True
 
 
 def has_stage_started(member: Rollback) -> bool:
@@ -86,12 +89,14 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
     if not is_only_monitoring(earlier_run):
         return False
     revoke(earlier_run)
-    remaining_steps = list_remaining_steps(earlier_run)
-    hold_summary = _describe_hold_progress(remaining_steps[0])
+
+    monitoring_step, *later_steps = list_remaining_steps(earlier_run)
+    hold_summary = _describe_hold_progress(monitoring_step)
     message = f"Superseded by {run.reference}."
-    transition_step(remaining_steps[0], StepState.SKIPPED, message=f"{message} {hold_summary}")
-    for step in remaining_steps[1:]:
+    transition_step(monitoring_step, StepState.SKIPPED, message=f"{message} {hold_summary}")
+    for step in later_steps:
         transition_step(step, StepState.SKIPPED, message=message)
+
     transition_run(
         earlier_run,
         RollbackState.SUPERSEDED,
@@ -107,6 +112,7 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
 
 
 def _describe_hold_progress(step: Step) -> str:
+    """Describe how much of its required time a monitoring step had been passing, with its latest readings."""
     progress = hold_time.parse_progress(step.hold_progress)
     assert progress
     summary = (

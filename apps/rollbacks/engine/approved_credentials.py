@@ -21,7 +21,7 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
         return decision
     try:
         guarded_decision = _guard_replaced_credentials(leased_run, decision)
-        leased_run.get_access(planned_step)
+        leased_run.get_access(planned_step)  # raises if the credentials are withheld
     except CredentialsWithheldError as error:
         has_sent = any(attempt.position == decision.position for attempt in leased_run.attempts)
         if planned_step.spec["on_failure"] == OnFailure.CONTINUE and not has_sent:
@@ -39,18 +39,19 @@ def _guard_replaced_credentials(leased_run: LeasedRun, decision: Decision) -> De
     if not isinstance(decision, Send | Undo | Verify):
         return decision
     planned_step = leased_run.planned_steps[decision.position]
-    if planned_step.spec["role"] in NOTIFICATION_ROLES and planned_step.spec["provider"] != GENERIC_HTTP_PROVIDER:
+    spec = planned_step.spec
+    # The generic HTTP provider can send any request, whatever its role.
+    is_notification_only = spec["role"] in NOTIFICATION_ROLES and spec["provider"] != GENERIC_HTTP_PROVIDER
+    if is_notification_only:
         return decision
-    if isinstance(decision, Verify) and planned_step.kind != "check":  # verification is read-only
+    if isinstance(decision, Verify) and planned_step.kind != "check":  # verifying an action is read-only
         return decision
     try:
         leased_run.require_approved_access(planned_step)
     except CredentialsReplacedError as error:
         replacement = find_replacement(leased_run.rollback, decision.position)
-        reason = (
-            replacement.operator_message
-            if replacement
-            else f"The credentials for “{error}” were replaced. No request was sent with the new credentials."
-        )
+        if replacement:
+            return AskOperator(decision.position, replacement.operator_message)
+        reason = f"The credentials for “{error}” were replaced. No request was sent with the new credentials."
         return AskOperator(decision.position, reason)
     return decision
