@@ -59,8 +59,10 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
             try:
                 _require_fresh_plan(rollback)
             except approvals.StaleRequestError:
-                require_participant(by, [rollback.approval_request])  # a new plan would not let anyone else approve
+                # Someone who may not approve gets that error instead, because a new plan would not help them.
+                require_participant(by, [rollback.approval_request])
                 raise
+
         try:
             if ballot.is_approval and self_approval.needs_no_approvers(rollback.approval_request):
                 _start_self_approved(rollback, ballot, by=by)
@@ -74,7 +76,8 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
 def _start_self_approved(rollback: Rollback, ballot: Ballot, *, by: Person) -> None:
     """Start a run that needs no other approver, and record each accepted loss and risk in the audit log."""
     approval_request = rollback.approval_request
-    if self_approval.start(approval_request, ballot, by=by):
+    has_started = self_approval.start(approval_request, ballot, by=by)
+    if has_started:
         for loss in approval_request.losses:
             record_run_event(events.LOSS_ACCEPTED, rollback, by=by, loss=loss)
         for risk in approval_request.risks:
@@ -105,13 +108,16 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
     rollback.save(update_fields=["approved_at", "wake_at"])
     with translate_vote_errors(approval_request):
         transition_run(rollback, RollbackState.QUEUED)
-    break_glass = approval_request.break_glass_id is not None
-    event_kind = (
-        events.AUTHORISED if break_glass or self_approval.needs_no_approvers(approval_request) else events.APPROVED
-    )
-    rule = "break-glass" if break_glass else f"“{approval_request.rule.get('name', 'the rule')}”"
+
+    if approval_request.break_glass_id is not None:
+        event_kind = events.AUTHORISED
+        rule = "break-glass"
+    else:
+        event_kind = events.AUTHORISED if self_approval.needs_no_approvers(approval_request) else events.APPROVED
+        rule_name = approval_request.rule.get("name", "the rule")
+        rule = f"“{rule_name}”"
     record_run_event(event_kind, rollback, by=by, title=approval_request.title, rule=rule)
-    if rollback.group_id is None:  # a member begins with its stage
+    if rollback.group_id is None:  # a member of a group begins only when its stage does
         begin_or_enqueue(rollback, by)
 
 
@@ -174,6 +180,7 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     permissions.may_operate(by, rollback).raise_if_denied()
     _require_allowed(permissions.can_resume(rollback), rollback)
     reason = clean_reason(reason)
+
     validity = paused_runs.get_validity(rollback)
     if validity is ApprovalValidity.EXPIRED:
         raise ApplicationError(
@@ -185,10 +192,11 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     if validity is ApprovalValidity.NEEDS_RENEWAL:
         if paused_runs.has_other_approver(rollback, by=by):
             approval_request = paused_runs.request_resume_approval(rollback, by=by, reason=reason)
-            if approval_request not in open_requests:
+            is_new_request = approval_request not in open_requests
+            if is_new_request:
                 record_run_event(events.RESUME_REQUESTED, rollback, by=by, reason=reason)
             return rollback
-        paused_runs.renew_approval(rollback)
+        paused_runs.renew_approval(rollback)  # no one else could approve
     return clear_pause(rollback, by=by, reason=reason)
 
 
@@ -223,7 +231,9 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
     rollback = lock_with_approval_request(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
     _require_allowed(permissions.can_cancel(rollback), rollback)
-    title, full_reason = rollback.title, clean_reason(reason)
+    title = rollback.title
+    full_reason = clean_reason(reason)
+
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         approvals.void(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
@@ -231,13 +241,14 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
         if not environment_queue.find_blocking_run(rollback):  # it was about to start, so recovery had begun
             recovery.end_after_run(rollback, reason=full_reason, by=by)
-    else:
+    else:  # a worker may be acting on the run, so it completes the cancellation
         rollback.cancel_requested = True
         rollback.wake_at = database_now()
         rollback.save(update_fields=["cancel_requested", "wake_at"])
         transition_run(rollback, RollbackState.CANCELLING, reason=full_reason)
         step_requests.withdraw(open_requests, by=by, reason=f"{rollback.reference} was cancelled")
         wake.wake_on_commit(rollback)
+
     full_reason = _append_uninterruptible_notice(rollback, full_reason)
     record_run_event(events.CANCEL_REQUESTED, rollback, by=by, title=title, reason=full_reason)
     return rollback
@@ -289,7 +300,8 @@ def lock_requested_step(approval_request: ApprovalRequest) -> Step:
     step = Step.objects.select_related("rollback").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
     )
-    return lock(step.rollback).steps.get(pk=step.pk)
+    locked_run = lock(step.rollback)
+    return locked_run.steps.get(pk=step.pk)
 
 
 def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:

@@ -32,29 +32,38 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
     The steps' attempts should be prefetched. Never returns None for a run that needs an operator.
     """
-    next_undo = list_undoable_positions(rollback)[:1] if rollback.compensating else []
+    undoable_positions = list_undoable_positions(rollback) if rollback.compensating else []
+    for step in steps:
+        if undoable_positions and step.position == undoable_positions[0]:
+            return step
+
     cleanup_positions = map_cleanup_steps(active_toggles)
-    cleanup_steps = [
-        step
-        for step in steps
-        if step.position in cleanup_positions and step.state != StepState.PENDING and not step.is_done
-    ]
-    candidates = [
-        *(step for step in steps if step.position in next_undo),
-        *cleanup_steps,
-        *(step for step in steps if not step.is_finished),
-    ]
-    return next(iter(candidates), steps[-1] if rollback.state == RollbackState.NEEDS_OPERATOR else None)
+    for step in steps:
+        is_under_way = step.state != StepState.PENDING and not step.is_done
+        if step.position in cleanup_positions and is_under_way:
+            return step
+
+    for step in steps:
+        if not step.is_finished:
+            return step
+    return steps[-1] if rollback.state == RollbackState.NEEDS_OPERATOR else None
 
 
 def awaits_resume(rollback: Rollback, step: Step) -> bool:
     """Return True if the run only needs an operator to resume it, and the step itself needs no decision."""
     step_needs_decision = step.state in STUCK_STEP_STATES or step.state == StepState.RUNNING or is_approval_denied(step)
-    if rollback.state != RollbackState.NEEDS_OPERATOR or (step_needs_decision and not rollback.compensating):
+    if rollback.state != RollbackState.NEEDS_OPERATOR:
         return False
+    if step_needs_decision and not rollback.compensating:
+        return False
+
     steps = list(rollback.steps.prefetch_related("attempts"))
-    current_step = find_current_step(rollback, steps, list_active_toggles(rollback, load_plan(rollback), steps))
-    return current_step == step and (not step_needs_decision or is_next_to_undo(rollback, step))
+    active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
+    if find_current_step(rollback, steps, active_toggles) != step:
+        return False
+    if step_needs_decision:  # no decision is needed after all if the step is about to be undone
+        return is_next_to_undo(rollback, step)
+    return True
 
 
 def awaits_resume_at(rollback: Rollback, position: int) -> bool:

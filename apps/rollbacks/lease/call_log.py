@@ -21,9 +21,12 @@ class Journal:
         self.lines: list[JournalLine] = []
 
     def add_line(self, text: str) -> None:
-        """Add a line. A leading marker becomes its direction."""
-        direction = text[0] if text.startswith(DIRECTION_MARKERS) else ""
-        self.lines.append((datetime.now(UTC), direction, text[2:] if direction else text))
+        """Add a line. A leading marker and space, as in "→ GET /", is split off as its direction."""
+        direction = ""
+        if text.startswith(DIRECTION_MARKERS):
+            direction = text[0]
+            text = text[2:]
+        self.lines.append((datetime.now(UTC), direction, text))
 
     @contextmanager
     def capture(self) -> Iterator[Callable[[str], None]]:

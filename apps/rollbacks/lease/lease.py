@@ -113,28 +113,36 @@ class ProcessStat(NamedTuple):
 
 
 def _read_process_stat(pid: int) -> ProcessStat:
+    """Return the process's state and start time from /proc, or empty fields if it has exited."""
     try:
-        stat_fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        process = ProcessStat(state=stat_fields[0], started_ticks=stat_fields[19])
+        # The command name is in parentheses and may contain spaces, so split only what follows it.
+        _, _, after_command = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
+        stat_fields = after_command.split()
+        process = ProcessStat(state=stat_fields[0], started_ticks=stat_fields[19])  # fields 3 and 22 in proc(5)
     except (OSError, IndexError):
         return ProcessStat()
-    is_dead = process.state in {"Z", "X"}
+    is_dead = process.state in {"Z", "X"}  # zombie or dead
     return ProcessStat() if is_dead else process
 
 
 def _is_local_owner(owner_id: str) -> bool:
     """Return True if the owner ID has the same host, boot ID and PID namespace as this process."""
-    local_parts, owner_parts = get_owner_id().split("|"), owner_id.split("|")
-    is_complete = len(owner_parts) == 5 and "unknown" not in owner_parts[1] and "unknown" not in owner_parts[2]
-    return is_complete and owner_parts[:3] == local_parts[:3]
+    local_host, local_boot_id, local_namespace, *_ = get_owner_id().split("|")
+    try:
+        host, boot_id, namespace, _pid, _started_ticks = owner_id.split("|")
+    except ValueError:
+        return False
+    if "unknown" in boot_id or "unknown" in namespace:  # the owner could not read them from /proc
+        return False
+    return host == local_host and boot_id == local_boot_id and namespace == local_namespace
 
 
 def is_confirmed_dead(owner_id: str) -> bool:
     """Return True if the owner ran in this host, boot and PID namespace and has definitely exited."""
     if not _is_local_owner(owner_id):
         return False
-    _, _, _, pid, started_ticks = owner_id.split("|")
-    return get_process_start_time(int(pid)) != started_ticks
+    _host, _boot_id, _namespace, pid, started_ticks = owner_id.split("|")
+    return get_process_start_time(int(pid)) != started_ticks  # the PID is gone, or another process has reused it
 
 
 def kill_if_suspended(owner_id: str) -> bool:
@@ -145,9 +153,10 @@ def kill_if_suspended(owner_id: str) -> bool:
     """
     if not owner_id or owner_id == get_owner_id() or not _is_local_owner(owner_id):
         return False
-    _, _, _, pid, started_ticks = owner_id.split("|")
+    _host, _boot_id, _namespace, pid, started_ticks = owner_id.split("|")
     process = _read_process_stat(int(pid))
-    if not process.is_suspended or process.started_ticks != started_ticks:
+    is_pid_reused = process.started_ticks != started_ticks
+    if is_pid_reused or not process.is_suspended:
         return False
     try:
         os.kill(int(pid), signal.SIGKILL)
@@ -264,6 +273,7 @@ def release_dead_owners() -> int:
 @contextmanager
 def fenced(lease: Lease) -> Iterator[Rollback]:
     """Open a transaction that locks the run's row and checks the fencing token. Raises `LeaseLostError`."""
+    # The locking query also sets `app.fence` for this transaction, which Postgres checks on the run's writes.
     set_fence = Func(
         Value("app.fence"), Value(str(lease.fence)), Value(True), function="set_config", output_field=TextField()
     )
@@ -308,10 +318,12 @@ class Heartbeat:
 
     def ensure_lease(self, seconds: float) -> None:
         """Renew the lease unless it covers `seconds`, or most of its full duration. Raises `LeaseLostError`."""
-        if self.covers(min(seconds, settings.ENGINE_LEASE_SECONDS * 5 / 6)):
+        nearly_full_lease_seconds = settings.ENGINE_LEASE_SECONDS * 5 / 6
+        if self.covers(min(seconds, nearly_full_lease_seconds)):
             return
         started_at = time.monotonic()
-        if not renew(self.lease):
+        is_renewed = renew(self.lease)
+        if not is_renewed:
             raise LeaseLostError
         self.lease_until = started_at + settings.ENGINE_LEASE_SECONDS
 
@@ -320,12 +332,14 @@ class Heartbeat:
         return time.monotonic() + seconds < self.lease_until
 
     def _renew_loop(self) -> None:
+        """Renew the lease at each heartbeat until stopped, the current phase is overdue, or the lease is lost."""
         while not self.stop_event.wait(settings.ENGINE_HEARTBEAT_SECONDS):
             started_at = time.monotonic()
             if started_at > self.deadline:
                 return
             try:
-                if not renew(self.lease):
+                is_renewed = renew(self.lease)
+                if not is_renewed:
                     return
                 self.lease_until = started_at + settings.ENGINE_LEASE_SECONDS
                 if callback := self.on_beat:

@@ -8,7 +8,7 @@ the rows are reloaded when the count changes.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import datetime
 from itertools import count
@@ -53,21 +53,28 @@ class LeasedRun:
     """
 
     def __init__(self, lease: Lease, heartbeat: Heartbeat) -> None:
-        self.lease, self.heartbeat = lease, heartbeat
+        self.lease = lease
+        self.heartbeat = heartbeat
         self.rollback = Rollback.objects.select_related(*RELATED).get(pk=lease.rollback_id)
         self.planned_steps: dict[int, PlannedStep] = load_planned_steps(self.rollback)
+
+        # Cached rows and values derived from them.
         self.steps: dict[int, Step] = {}
         self.attempts: list[Attempt] = []
         self._finished_snapshots: dict[int, StepSnapshot] = {}
-        self._loaded_version: int | None = None  # `decisions` when the rows were loaded
+        self._loaded_version: int | None = None  # the run's count of operator decisions when the rows were loaded
         self._last_write_at: datetime | None = None  # cleared by the next read
         self._line_numbers: Iterator[int] = count(1)  # next log line numbers
         self._connection_configs: dict[str, ConnectionConfig] = {}
         self._approved_connection_ids: set[str] = set()  # configs with approved credentials
+
+        # State of optimistic writes.
         self._clock = DatabaseClock()
-        self._pipeline, self._exit_stack = TransactionPipeline(), ExitStack()
+        self._pipeline = TransactionPipeline()
+        self._exit_stack = ExitStack()
         self._failed_writes: list[tuple[WriteOperation[object], LostWriteHandler | None]] = []
-        self._pessimistic, self._collecting = True, False
+        self._pessimistic = True  # writes take the row lock until the context manager is entered
+        self._collecting = False  # True while writes are being collected into a batch
 
     def __enter__(self) -> LeasedRun:
         self._exit_stack.enter_context(connection.execute_wrapper(self._intercept_query))
@@ -84,7 +91,8 @@ class LeasedRun:
         The read is skipped right after a write, which already checked the row under the same lock.
         """
         if self._last_write_at:
-            written_at, self._last_write_at = self._last_write_at, None
+            written_at = self._last_write_at
+            self._last_write_at = None
             return written_at
         self.flush()
         sent_at = time.monotonic()
@@ -132,23 +140,30 @@ class LeasedRun:
         `flush` handles the failure. Without `deferred`, all earlier batches are awaited too. `on_lost` is called if the
         write cannot be confirmed.
         """
-        if self._pessimistic or not self._clock.is_synchronised or connection.in_atomic_block:
+        must_lock = self._pessimistic or not self._clock.is_synchronised or connection.in_atomic_block
+        if must_lock:
             return self._write_locked(operation, on_lost)
-        now, expected_row = self._clock.now(), self._get_mutable_values()
+
+        now = self._clock.now()
+        expected_row = self._get_mutable_values()
         try:
             with self._collect_batch(now) as batch:
                 return_value = operation(self.rollback)
         except UnexpectedQueryError:
             return self._write_locked(operation, on_lost)
+
         if deferred:
-            self._send_batch(now, expected_row, batch, lambda: self._failed_writes.append((operation, on_lost)))
+            self._send_batch(
+                now, expected_row, batch, on_failure=lambda: self._failed_writes.append((operation, on_lost))
+            )
             return return_value
-        self._send_batch(now, expected_row, batch, self._invalidate_cache)
+
+        self._send_batch(now, expected_row, batch, on_failure=self._invalidate_cache)
         try:
             self._pipeline.flush()
         except DatabaseError as error:
             if self._failed_writes:  # an earlier batch failed, so this one did not run
-                self._recover_failed_writes(error)
+                self._recover_failed_writes(error)  # always raises
             if not is_stale_write(error):
                 raise
             return self._write_locked(operation, on_lost)
@@ -172,15 +187,18 @@ class LeasedRun:
     ) -> None:
         """Send the batch, preceded by a precondition that the run's row still equals `expected_row`."""
         if self._pipeline.error:
-            self.flush()
+            self.flush()  # handles the failure of an earlier batch, and raises
         precondition = (
             PRECONDITION_SQL,
             [self.lease.rollback_id, *expected_row, str(self.lease.fence), now, MAX_WRITE_DELAY_SECONDS],
         )
         sent_at = time.monotonic()
-        self._pipeline.send(
-            precondition, batch, lambda result_row: self._clock.add_sample(result_row[0], sent_at), on_failure
-        )
+
+        def sample_clock(precondition_row: Sequence[datetime]) -> None:
+            database_time = precondition_row[0]
+            self._clock.add_sample(database_time, sent_at)
+
+        self._pipeline.send(precondition, batch, sample_clock, on_failure)
         self._last_write_at = now
 
     def _get_mutable_values(self) -> list[object]:
@@ -196,17 +214,21 @@ class LeasedRun:
     def _recover_failed_writes(self, error: DatabaseError) -> NoReturn:
         """Retry or spool the failed writes that must not be lost. Raises `StaleStateError` or the original error."""
         self._invalidate_cache()
-        failed_writes, self._failed_writes = self._failed_writes, []
+        failed_writes = self._failed_writes
+        self._failed_writes = []
         for operation, on_lost in failed_writes:
-            if on_lost and is_stale_write(error):
+            if on_lost is None:  # only writes with a handler must be preserved
+                continue
+            if is_stale_write(error):
                 self._write_locked(operation, on_lost)
-            elif on_lost:
+            else:
                 abandon_connection(on_lost)
         if is_stale_write(error):
             raise StaleStateError from error
         raise error
 
     def _write_locked(self, operation: WriteOperation[T], on_lost: LostWriteHandler | None) -> T:
+        """Run the operation under the row lock. If the lease or the database fails, call `on_lost` and re-raise."""
         try:
             with self.fenced() as run:
                 return operation(run)
@@ -228,10 +250,12 @@ class LeasedRun:
         self._clock = DatabaseClock()
 
     def _lock_row(self) -> tuple[Any, ...]:
+        """Lock the run's row, set the fencing token for the transaction, and return the row's mutable state."""
         # Pipeline mode saves a separate round trip for BEGIN.
         with connection.cursor() as cursor, connection.wrap_database_errors, connection.connection.pipeline():
             cursor.execute(LOCK_SQL, [str(self.lease.fence), self.lease.rollback_id])
-            return cursor.fetchone()[:-1]
+            *row, _fence_setting = cursor.fetchone()
+            return tuple(row)
 
     def write_log_lines(self, journal: Journal, position: int) -> None:
         """Save a step's buffered log lines. Call inside a fenced transaction."""
@@ -281,11 +305,13 @@ class LeasedRun:
     def is_applied(self, position: int) -> bool:
         """Return True if every part of the step was applied or needed no change."""
         satisfied_parts = self.steps[position].baseline.get("already", [])
-        return all(
-            part in satisfied_parts
-            or any(attempt.state in APPLIED_STATES for attempt in self.get_attempts(position, "apply", part))
-            for part in self.planned_steps[position].parts
-        )
+        for part in self.planned_steps[position].parts:
+            if part in satisfied_parts:
+                continue
+            attempts = self.get_attempts(position, "apply", part)
+            if not any(attempt.state in APPLIED_STATES for attempt in attempts):
+                return False
+        return True
 
     def get_attempts(self, position: int, kind: str, part: str) -> list[Attempt]:
         """Return the attempts of one part of one step, oldest first."""
@@ -304,6 +330,8 @@ class LeasedRun:
         if self.rollback.fence != self.lease.fence:
             raise LeaseLostError
         self._line_numbers = count((last_line_number or 0) + 1)
+
+        # `decisions` counts operator decisions, which are the only other writes to steps and attempts.
         if self._loaded_version != self.rollback.decisions:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))

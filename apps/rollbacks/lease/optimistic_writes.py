@@ -72,7 +72,10 @@ class DatabaseClock:
         return self._earliest + timedelta(seconds=time.monotonic())
 
     def add_sample(self, database_time: datetime, sent_at: float) -> None:
-        """Narrow the bounds with a response that just arrived. `sent_at` is the query's `time.monotonic()`."""
+        """Narrow the bounds on what the database time was when `time.monotonic()` was zero.
+
+        Postgres read `database_time` between `sent_at`, the query's monotonic time, and the response that just arrived.
+        """
         earliest = database_time - timedelta(seconds=time.monotonic())
         latest = database_time - timedelta(seconds=sent_at)
         self._earliest = max(self._earliest, earliest) if self._earliest else earliest

@@ -27,9 +27,12 @@ def build_snapshot(
     cached_steps: Mapping[int, StepSnapshot],
 ) -> RunSnapshot:
     """Build a run's snapshot from its steps and their attempts, ordered by number, plus `cached_steps`."""
+    # Keyed by step position and attempt kind, and then by part.
     attempts_by_step: dict[tuple[int, str], dict[str, list[AttemptSnapshot]]] = defaultdict(lambda: defaultdict(list))
     for attempt in attempts:
-        attempts_by_step[attempt.position, attempt.kind][attempt.part].append(_snapshot_attempt(attempt))
+        attempts_by_part = attempts_by_step[attempt.position, attempt.kind]
+        attempts_by_part[attempt.part].append(_snapshot_attempt(attempt))
+
     step_snapshots = [
         _snapshot_step(
             step,
@@ -51,14 +54,14 @@ def build_snapshot(
 
 def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
     return AttemptSnapshot(
-        attempt.number,
-        attempt.state,
-        attempt.retryable,
-        attempt.needs_operator,
-        attempt.message,
-        attempt.retry_at,
-        attempt.evidence.get(READ_CAUSE_KEY) or attempt.cause,
-        attempt.verdict,
+        number=attempt.number,
+        state=attempt.state,
+        retryable=attempt.retryable,
+        needs_operator=attempt.needs_operator,
+        message=attempt.message,
+        retry_at=attempt.retry_at,
+        cause=attempt.evidence.get(READ_CAUSE_KEY) or attempt.cause,
+        verdict=attempt.verdict,
     )
 
 

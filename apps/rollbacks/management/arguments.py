@@ -37,7 +37,9 @@ def add_freeze_arguments(parser: CommandParser) -> None:
 def get_person_by_email(email: str, organisation_slug: str | None) -> Person:
     """Return the active person with this email address. Raises CommandError if there is none or several."""
     matches = Person.objects.filter(email__iexact=email.strip(), active=True).select_related("organisation", "user")
-    people = list(matches.filter(organisation__slug=organisation_slug) if organisation_slug else matches)
+    if organisation_slug:
+        matches = matches.filter(organisation__slug=organisation_slug)
+    people = list(matches)
     if not people:
         raise CommandError(f"No active user found with the email address {email}. Nothing was changed.")
     if len(people) > 1:

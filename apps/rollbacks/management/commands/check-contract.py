@@ -34,14 +34,17 @@ class Command(BaseCommand):
             raise CommandError(f"Connection “{options['connection']}” not found in {person.organisation.slug}.")
 
         def confirm(releases: Releases) -> bool:
-            return bool(options["yes"]) or ask_confirmation(
+            if options["yes"]:
+                return True
+            return ask_confirmation(
                 f"Roll “{options['connection']}” back to {get_label(releases.target)}, and then forward to "
                 f"{get_label(releases.live)}? Type yes to continue: "
             )
 
         with as_command_error():
             session = ContractSession(connection, by=person, confirm=confirm if options["roll_back"] else None)
-            if not session.run(options["target"], self._print_finding):
+            has_passed = session.run(options["target"], self._print_finding)
+            if not has_passed:
                 raise CommandError("The contract checks did not pass.")
         if options["roll_back"]:
             self.stdout.write("All contract checks passed.")

@@ -41,6 +41,6 @@ class Command(BaseCommand):
                     reason=reason,
                 )
         self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
-        [freeze] = attach_shared_connections([freeze])
+        attach_shared_connections([freeze])
         for run in filter_blocked_by(freeze, list_freezable_runs(freeze.organisation_id)):
             self.stdout.write(f"Blocked: {run.title}. {run.text}")

@@ -61,11 +61,12 @@ class Command(BaseCommand):
     def _lift_or_request(self, freeze: Freeze, person: Person, approver: Person | None, reason: str) -> None:
         effects = describe_lift_effects(freeze)
         with transaction.atomic():
-            approval_request = _get_open_lift_request(freeze) or lifecycle.request_lift(
-                freeze, by=person, reason=reason
-            )
+            approval_request = _get_open_lift_request(freeze)
+            if approval_request is None:
+                approval_request = lifecycle.request_lift(freeze, by=person, reason=reason)
             if approver:
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
+
         freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
         if approver:
             self.stdout.write(f"{freeze_label.capitalize()} are no longer frozen.")
@@ -87,8 +88,7 @@ def _list_active_freezes(person: Person, target: FreezeScope, stops: str) -> lis
 
 
 def _get_open_lift_request(freeze: Freeze) -> ApprovalRequest | None:
-    return (
-        freeze.approval_request
-        if freeze.approval_request and freeze.approval_request.state == ApprovalState.OPEN
-        else None
-    )
+    approval_request = freeze.approval_request
+    if approval_request and approval_request.state == ApprovalState.OPEN:
+        return approval_request
+    return None
