@@ -21,17 +21,21 @@ def may_replan(person: Actor, members: Sequence[Rollback]) -> PermissionResult:
 
 
 def may_pause(person: Actor, status: GroupStatus) -> PermissionResult:
-    """Check whether the person operates any member. Pausing changes nothing, so one is enough."""
+    """Check whether the person may operate at least one member. That is enough, since pausing changes nothing."""
     if any(may_operate(person, member) for member in status.members):
         return ALLOWED
-    visible_members = (member for member in status.members if can_see(person, member))
-    return may_operate(person, next(visible_members, status.members[0]))
+    # Take the denial reason from a member that the person can see, if there is one.
+    for member in status.members:
+        if can_see(person, member):
+            return may_operate(person, member)
+    return may_operate(person, status.members[0])
 
 
 def may_control(person: Actor, status: GroupStatus) -> PermissionResult:
     """Check whether the person may resume, continue or cancel the group: they must operate every unfinished member."""
-    if not (permission := may_pause(person, status)):
-        return permission
+    pause_permission = may_pause(person, status)
+    if not pause_permission:
+        return pause_permission
     if all(may_operate(person, member) for member in status.unfinished):
         return ALLOWED
     return deny("This affects environments in which you may not operate rollbacks. You can pause it.")
@@ -40,16 +44,20 @@ def may_control(person: Actor, status: GroupStatus) -> PermissionResult:
 def can_pause(status: GroupStatus) -> PermissionResult:
     """Check whether the group's state allows pausing."""
     group = status.group
-    if group.state in FINAL_STATES | {RollbackState.AWAITING_APPROVAL} or group.cancel_requested:
+    is_ending = group.state in FINAL_STATES or group.cancel_requested
+    if is_ending or group.state == RollbackState.AWAITING_APPROVAL:
         return _deny_in_state(status, "paused")
-    return deny(f"{group.reference} is already paused or pausing.") if group.pause_requested else ALLOWED
+    if group.pause_requested:
+        return deny(f"{group.reference} is already paused or pausing.")
+    return ALLOWED
 
 
 def can_resume(status: GroupStatus) -> PermissionResult:
-    """Check whether the group, or a member that needed another approval to resume, is paused."""
+    """Check whether the group can be resumed: it or one of its members is paused, and it is not ending."""
     group = status.group
     is_paused = group.pause_requested or status.paused
-    if not is_paused or group.state in FINAL_STATES or group.cancel_requested:
+    is_ending = group.state in FINAL_STATES or group.cancel_requested
+    if is_ending or not is_paused:
         return _deny_in_state(status, "resumed")
     return ALLOWED
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection, connections, transaction
@@ -64,6 +65,14 @@ class MemberDraft:
     draft: PlanDraft
 
 
+class _PlanningJob(NamedTuple):
+    """A member that has yet to be planned."""
+
+    stage: int
+    environment: Environment
+    prepare: Callable[[], proposals.PreparedProposal]
+
+
 def compute_plan_hash(member_hashes: Iterable[tuple[int, str]]) -> str:
     """Return the SHA-256 of one "STAGE:PLAN_HASH" line per member, in sorted order. Postgres verifies it."""
     return hash_content("".join(f"{stage}:{plan_hash}\n" for stage, plan_hash in sorted(member_hashes)).encode())
@@ -75,12 +84,13 @@ def prepare(incident: Incident, *, by: Person, stages: Sequence[Sequence[MemberR
     for environment in environments:
         permissions.may_propose(by, environment).raise_if_denied()
     _validate_stages(stages)
-    planners = [
-        (number, member.environment, partial(_plan_member, incident, by, member))
-        for number, stage in enumerate(stages, start=1)
-        for member in stage
-    ]
-    return _plan_concurrently(planners)
+
+    jobs = []
+    for stage_number, stage in enumerate(stages, start=1):
+        for member in stage:
+            planner = partial(_plan_member, incident, by, member)
+            jobs.append(_PlanningJob(stage_number, member.environment, planner))
+    return _plan_concurrently(jobs)
 
 
 @transaction.atomic
@@ -90,16 +100,18 @@ def propose(drafts: Sequence[MemberDraft]) -> RollbackGroup:
     Raises `ApplicationError` with the code `group_overlap` if an environment is part of another unfinished group.
     """
     first_input = drafts[0].proposal_input
-    requester, incident = first_input.requester, first_input.incident
-    number = _allocate_number(requester.organisation_id)
+    requester = first_input.requester
+    number = _allocate_number(requester.organisation_id)  # its lock also serializes the overlap check
     if overlapping_run := _find_overlap(drafts):
         return _get_repeated_proposal(overlapping_run, drafts)
+
+    joint_approval = _create_joint_approval(drafts)
     group = RollbackGroup.objects.create(
         organisation_id=requester.organisation_id,
         number=number,
-        incident=incident,
+        incident=first_input.incident,
         requester=requester,
-        joint_approval=_create_joint_approval(drafts),
+        joint_approval=joint_approval,
         proposed_at=database_now(),
     )
     coordinator.record_group_event(group_events.PROPOSED, group, by=requester, plan_hash=group.plan_hash)
@@ -114,26 +126,29 @@ def prepare_replan(group: RollbackGroup, *, by: Person) -> list[MemberDraft]:
     members = members.order_by("group_stage", "number")
     may_replan(by, list(members)).raise_if_denied()
     _require_awaiting_approval(group)
-    return _plan_concurrently(
-        [
-            (member.group_stage, member.environment, partial(proposals.prepare_replan, member, by=by))
-            for member in members
-        ]
-    )
+
+    jobs = []
+    for member in members:
+        planner = partial(proposals.prepare_replan, member, by=by)
+        jobs.append(_PlanningJob(member.group_stage, member.environment, planner))
+    return _plan_concurrently(jobs)
 
 
 @transaction.atomic
 def replan(group: RollbackGroup, drafts: Sequence[MemberDraft]) -> RollbackGroup:
     """Replace every member's plan and request approval again. Earlier approvals no longer count."""
     status = coordinator.lock_group(group.pk)
-    group, members = status.group, {member.pk: member for member in status.members}
+    group = status.group
     _require_awaiting_approval(group)
     group.joint_approval = _create_joint_approval(drafts)
     group.save(update_fields=["joint_approval"])
     requester = drafts[0].proposal_input.requester
     coordinator.record_group_event(group_events.REPLANNED, group, by=requester, plan_hash=group.plan_hash)
+
+    runs_by_id = {run.pk: run for run in status.members}
     for member in drafts:
-        proposals.replan(members[member.proposal_input.rollback_id], member.proposal_input, member.draft, group=group)
+        run = runs_by_id[member.proposal_input.rollback_id]
+        proposals.replan(run, member.proposal_input, member.draft, group=group)
     return group
 
 
@@ -147,57 +162,71 @@ def require_member_count(count: int) -> None:
 
 def _validate_stages(stages: Sequence[Sequence[MemberRequest]]) -> None:
     counts = Counter(member.environment for stage in stages for member in stage)
-    if repeated := next((environment for environment, count in counts.items() if count > 1), None):
-        raise InvalidInputError(f"{repeated} is listed more than once.", field="stages")
+    for environment, count in counts.items():
+        if count > 1:
+            raise InvalidInputError(f"{environment} is listed more than once.", field="stages")
     require_member_count(len(counts))
     if not all(stages):
         raise InvalidInputError("Every stage needs at least one environment.", field="stages")
 
 
-Planner = Callable[[], proposals.PreparedProposal]
-
-
-def _plan_concurrently(planners: Sequence[tuple[int, Environment, Planner]]) -> list[MemberDraft]:
-    """Run the (stage, environment, planner) jobs in threads, and raise the first member's error, if any."""
+def _plan_concurrently(jobs: Sequence[_PlanningJob]) -> list[MemberDraft]:
+    """Plan the members in threads and return their drafts. If any fail, raise the error of the first in `jobs`."""
     with ThreadPoolExecutor(MAX_CONCURRENT_PLANS, thread_name_prefix="group-planning") as pool:
-        futures = [pool.submit(_run_planner, *planner) for planner in planners]
-    return _warn_about_conflicting_targets([future.result() for future in futures])
+        futures = [pool.submit(_run_planner, job) for job in jobs]
+    drafts = [future.result() for future in futures]
+    return _warn_about_conflicting_targets(drafts)
 
 
 def _warn_about_conflicting_targets(drafts: Sequence[MemberDraft]) -> list[MemberDraft]:
     """Add a warning to each plan that makes a release live which another plan of the group rolls back."""
+    rolled_back_ids = _find_rolled_back_release_ids(drafts)
+    checked_drafts = []
+    for member in drafts:
+        target = member.proposal_input.target
+        draft = member.draft
+        if target.release_id in rolled_back_ids:
+            text = f"This plan leaves {target.version} live, but another plan of this rollback rolls that release back."
+            warning: Finding = {"level": "warning", "text": text}
+            draft = replace(draft, findings=[*draft.findings, warning])
+        checked_drafts.append(replace(member, draft=draft))
+    return checked_drafts
+
+
+def _find_rolled_back_release_ids(drafts: Sequence[MemberDraft]) -> set[UUID]:
+    """Return the IDs of the releases that the plans roll back, and of targets built from a rolled-back commit."""
+    # Both filters match no deployment until a plan extends them.
     is_rolled_back = Q(pk=None)
     is_code_rolled_back = Q(pk=None)
     for member in drafts:
-        target, previous = member.proposal_input.target, member.proposal_input.previous
+        target = member.proposal_input.target
+        previous = member.proposal_input.previous
         if previous and previous != target:
+            # A plan removes the deployments after its target, up to the one that it rolls back from.
             is_between = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=previous.deployed_at)
             is_removed = Q(is_between | Q(pk=previous.pk), environment=target.environment_id)
             is_rolled_back |= is_removed & ~Q(release=target.release_id)
             is_code_rolled_back |= is_removed & ~Q(release__commit=get_commit(target))
-    release_ids = set(Deployment.objects.filter(is_rolled_back).exclude(release=None).values_list("release", flat=True))
+    rolled_back = Deployment.objects.filter(is_rolled_back).exclude(release=None)
+    release_ids = set(rolled_back.values_list("release", flat=True))
+
     # A rollback to other code also rules out the builds that other environments made of the same commit.
     same_commit = Deployment.objects.filter(
         is_code_rolled_back, service=OuterRef("service"), release__commit=OuterRef("commit")
     )
     targets = Release.objects.filter(deployments__in=[member.proposal_input.target for member in drafts])
-    release_ids |= set(targets.exclude(commit="").filter(Exists(same_commit)).values_list("pk", flat=True))
-
-    def add_warning(member: MemberDraft) -> MemberDraft:
-        version = member.proposal_input.target.version
-        text = f"This plan leaves {version} live, but another plan of this rollback rolls that release back."
-        findings: list[Finding] = [*member.draft.findings, {"level": "warning", "text": text}]
-        return replace(member, draft=replace(member.draft, findings=findings))
-
-    return [
-        add_warning(member) if member.proposal_input.target.release_id in release_ids else member for member in drafts
-    ]
+    conflicting_targets = targets.exclude(commit="").filter(Exists(same_commit))
+    release_ids.update(conflicting_targets.values_list("pk", flat=True))
+    return release_ids
 
 
-def _run_planner(stage: int, environment: Environment, planner: Planner) -> MemberDraft:
+def _run_planner(job: _PlanningJob) -> MemberDraft:
+    """Plan one member in a pool thread, and add its environment to any `ApplicationError`."""
+    environment = job.environment
     set_tenant(environment.organisation_id)  # the thread has its own connection
     try:
-        return MemberDraft(stage, *planner())
+        proposal_input, draft = job.prepare()
+        return MemberDraft(job.stage, proposal_input, draft)
     except ApplicationError as error:
         error.message = f"{environment}: {error.message}"
         error.extra = {**error.extra, "environment_id": str(environment.pk)}
@@ -230,12 +259,15 @@ def _hash_drafts(drafts: Sequence[MemberDraft]) -> str:
 
 
 def _create_joint_approval(drafts: Sequence[MemberDraft]) -> JointApproval:
-    """Create the joint approval. Its title names a service only if every approver's environment belongs to it."""
+    """Create the joint approval. Every approver sees its title, so it names a service only if all members share it."""
     services = {member.proposal_input.environment.service for member in drafts}
     subject = f"{len(services)} services" if len(services) > 1 else next(iter(services)).slug
+    title = f"Roll back {subject}"
+    if len(drafts) > len(services):
+        title += f" in {len(drafts)} environments"
     return JointApproval.objects.create(
         organisation_id=drafts[0].proposal_input.requester.organisation_id,
-        title=f"Roll back {subject}" + (f" in {len(drafts)} environments" if len(drafts) > len(services) else ""),
+        title=title,
         content_hash=_hash_drafts(drafts),
     )
 
@@ -275,4 +307,5 @@ def _allocate_number(organisation_id: UUID) -> int:
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('group-number'), hashtext(%s))", [str(organisation_id)])
     groups = RollbackGroup.objects.filter(organisation_id=organisation_id)
-    return int(groups.aggregate(highest=Max("number", default=0))["highest"]) + 1
+    highest_number: int = groups.aggregate(highest=Max("number", default=0))["highest"]
+    return highest_number + 1

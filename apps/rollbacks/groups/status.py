@@ -50,12 +50,10 @@ class GroupStatus:
     @property
     def unverified(self) -> list[Rollback]:
         """The members that keep the next stage from starting."""
-        return [
-            member
-            for member in self.members
-            if self.group.accepted_stage < member.group_stage <= self.group.current_stage
-            and member.state != RollbackState.SUCCEEDED
-        ]
+        # An operator has already accepted the outcome of the stages up to `accepted_stage`.
+        open_stages = range(self.group.accepted_stage + 1, self.group.current_stage + 1)
+        members = [member for member in self.members if member.group_stage in open_stages]
+        return [member for member in members if member.state != RollbackState.SUCCEEDED]
 
     @property
     def is_blocked(self) -> bool:
@@ -100,30 +98,34 @@ class GroupStatus:
         return DerivedState(RollbackState.RUNNING if self.group.current_stage else RollbackState.QUEUED)
 
     def _derive_final_state(self, states: set[str]) -> DerivedState:
+        """Return the group's outcome once every member has ended. `states` holds the members' states."""
         if states == {RollbackState.SUCCEEDED}:
             return DerivedState(RollbackState.SUCCEEDED)
-        if not self.group.current_stage:
-            state = next(
-                (state for state in (RollbackState.REJECTED, RollbackState.EXPIRED) if state in states),
-                RollbackState.CANCELLED,
-            )
+        if not self.group.current_stage:  # no stage has started
+            if RollbackState.REJECTED in states:
+                state = RollbackState.REJECTED
+            elif RollbackState.EXPIRED in states:
+                state = RollbackState.EXPIRED
+            else:
+                state = RollbackState.CANCELLED
             return DerivedState(state, "Nothing was changed.")
-        succeeded_count = sum(member.state == RollbackState.SUCCEEDED for member in self.members)
+
         unsuccessful = [member for member in self.members if member.state != RollbackState.SUCCEEDED]
+        succeeded_count = len(self.members) - len(unsuccessful)
         reason = f"{succeeded_count} of {len(self.members)} environments verified. {_describe_states(unsuccessful)}"
         if self.group.cancel_requested:
             return DerivedState(RollbackState.CANCELLED, reason)
-        if states <= {RollbackState.SUCCEEDED, RollbackState.SUPERSEDED}:
+        if all(member.state == RollbackState.SUPERSEDED for member in unsuccessful):
             return DerivedState(RollbackState.SUPERSEDED, reason)
         return DerivedState(RollbackState.FAILED, reason)
 
     def _describe_problem(self) -> str:
-        stopped = [
-            member
-            for member in self.members
-            if member.state == RollbackState.NEEDS_OPERATOR
-            or (member.state in FINAL_STATES and member in self.unverified)
-        ]
+        """Describe the members that have stopped, and the stage that they block."""
+        stopped = []
+        for member in self.members:
+            ended_unverified = member.state in FINAL_STATES and member in self.unverified
+            if member.state == RollbackState.NEEDS_OPERATOR or ended_unverified:
+                stopped.append(member)
         consequence = f" Stage {self.group.current_stage + 1} has not started." if self.is_blocked else ""
         return _describe_states(stopped) + consequence
 

@@ -56,7 +56,8 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
     """Replan every member with the same inputs."""
     group = _get_group_or_404(request, pk)
     try:
-        proposals.replan(group, proposals.prepare_replan(group, by=request.person))
+        drafts = proposals.prepare_replan(group, by=request.person)
+        proposals.replan(group, drafts)
     except InvalidInputError as error:
         advice = "To change a target or leave an environment out, withdraw this request and propose it again."
         return _render_with_error(request, pk, f"The plans were not updated. {error.message} {advice}")
@@ -93,7 +94,9 @@ def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
 
 def _apply_control_action(request: Request, pk: UUID, action: Callable[..., RollbackGroup]) -> HttpResponse:
     group = _get_group_or_404(request, pk)
-    return redirect(action(group, by=request.person, reason=ReasonForm(request.POST).get_reason()))
+    reason = ReasonForm(request.POST).get_reason()
+    updated_group = action(group, by=request.person, reason=reason)
+    return redirect(updated_group)
 
 
 def _render_with_error(request: Request, pk: UUID, message: str, field: str = "", status: int = 422) -> HttpResponse:
@@ -102,5 +105,5 @@ def _render_with_error(request: Request, pk: UUID, message: str, field: str = ""
 
 
 def _get_group_or_404(request: Request, pk: UUID) -> RollbackGroup:
-    get_first_member_or_404(request, pk)
+    get_first_member_or_404(request, pk)  # checks access
     return RollbackGroup.objects.get(pk=pk)

@@ -29,47 +29,69 @@ def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | 
         return replace(step, text=_describe_failure(progress), action="Review options", until=progress.lapses_at)
     if group.finished_at is None:
         return step
-    if group.approved_at and not group.incident.resolved_at and list_remaining(progress):
+
+    is_recovery_pending = group.approved_at is not None and group.incident.resolved_at is None
+    if is_recovery_pending and list_remaining(progress):
+        # The group ended without rolling back every environment, so offer a proposal for the others.
         step = replace(step, title=f"Rollback {step.title.lower()}", text=_describe_failure(progress))
         proposal = find_proposal_for_remaining(person, progress) if person else None
-        return replace(step, url=proposal["url"], action=proposal["label"], icon="undo-2") if proposal else step
+        if proposal:
+            return replace(step, url=proposal["url"], action=proposal["label"], icon="undo-2")
+        return step
     return _get_failed_check_step(progress)
 
 
 def get_forecast(progress: GroupProgress) -> RecoveryForecast | None:
     """Forecast when the last stage will have been verified."""
-    group, now = progress.group, timezone.now()
+    group = progress.group
+    now = timezone.now()
     if group.finished_at and group.state != RollbackState.SUCCEEDED:
         return None
+
     remaining = progress.estimate_remaining(now) if count_live_workers() else None
+    healthy_at = group.finished_at
+    if healthy_at is None and remaining is not None:
+        healthy_at = now + remaining
+
     sentence = ""
     if remaining is not None and group.approved_at is None:
-        sentence = f"Estimated duration if approved now: {max(1, round(remaining.total_seconds() / 60))} min."
+        minutes = max(1, round(remaining.total_seconds() / 60))
+        sentence = f"Estimated duration if approved now: {minutes} min."
+
+    deadlines = [get_recovery_target_at(member.run) for member in progress.members]
+    earliest_deadline = min((deadline for deadline in deadlines if deadline), default=None)
+    mark_time = group.approved_at or group.proposed_at
+    mark_label = "approved" if group.approved_at else "requested"
     return RecoveryForecast(
-        healthy_at=group.finished_at or (None if remaining is None else now + remaining),
-        target_at=min(filter(None, (get_recovery_target_at(member.run) for member in progress.members)), default=None),
-        marks=(
-            {"at": group.approved_at or group.proposed_at, "label": "approved" if group.approved_at else "requested"},
-        ),
+        healthy_at=healthy_at,
+        target_at=earliest_deadline,
+        marks=({"at": mark_time, "label": mark_label},),
         sentence=sentence,
     )
 
 
 def _get_approval_step(progress: GroupProgress, person: Person | None, step: NextStep) -> NextStep:
-    group, requests = progress.group, [run.approval_request for run in progress.status.members]
+    """Return `step` with the progress of the approval, and a prompt to review the plans if `person` may vote."""
+    group = progress.group
+    requests = [run.approval_request for run in progress.status.members]
     prefetch_related_objects(requests, "slots", "votes")
     approvers = {vote.person_id for request in requests for vote in request.votes.all()}
-    progress_text = f"{len(approvers)} {'approval' if len(approvers) == 1 else 'approvals'} so far."
     if progress.is_stale:
         progress_text = "The plans are out of date."
+    else:
+        noun = "approval" if len(approvers) == 1 else "approvals"
+        progress_text = f"{len(approvers)} {noun} so far."
     step = replace(
         step,
         text=f"{group.title}. {progress_text} Requested by {group.requester.name}.",
         action=f"View {group.reference}",
         until=min(request.current_deadline for request in requests),
     )
-    vote_scope = joint_votes.get_vote_scope(person, requests, now=timezone.now()) if person else None
-    if vote_scope is None or not vote_scope.permission:
+
+    if person is None:
+        return step
+    vote_scope = joint_votes.get_vote_scope(person, requests, now=timezone.now())
+    if not vote_scope.permission:
         return step
     title = "Waiting for your approval" if vote_scope.assignments else "Waiting for your confirmation"
     return replace(step, title=title, action=f"Review {group.reference}", icon="undo-2")
@@ -78,7 +100,10 @@ def _get_approval_step(progress: GroupProgress, person: Person | None, step: Nex
 def _describe_failure(progress: GroupProgress) -> str:
     """Summarise the group, with what happened if only one visible member has stopped."""
     failures = [member.failure for member in progress.stopped if member.failure]
-    return describe_progress(progress) + (f" {failures[0].headline}." if len(failures) == 1 else "")
+    summary = describe_progress(progress)
+    if len(failures) == 1:
+        return f"{summary} {failures[0].headline}."
+    return summary
 
 
 def _get_failed_check_step(progress: GroupProgress) -> NextStep | None:

@@ -13,6 +13,7 @@ from apps.deployments.models import Environment
 from apps.deployments.targets.candidates import Target, list_targets
 from apps.deployments.targets.identifiers import list_unstored_releases
 from apps.incidents.models import Incident
+from apps.playbooks.definition.playbook import Input
 from apps.playbooks.models import Playbook
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
@@ -60,19 +61,32 @@ class MemberForm(forms.Form):
         is_submitted: bool,
         unfinished_run: Rollback | None = None,
     ) -> None:
-        self.environment, self.unfinished_run = environment, unfinished_run
+        self.environment = environment
+        self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
         self.targets = _list_targets(incident, environment)
-        self.selected_playbook, definition = find_option(playbooks, values.get("playbook")) or (None, None)
-        self.input_specs = definition.inputs if definition else ()
-        self.keeps_release = bool(definition and definition.keeps_release)
+
+        self.selected_playbook = None
+        self.input_specs: Sequence[Input] = ()
+        self.keeps_release = False
+        playbook_option = find_option(playbooks, values.get("playbook"))
+        if playbook_option:
+            self.selected_playbook, definition = playbook_option
+            self.input_specs = definition.inputs
+            self.keeps_release = definition.keeps_release
+
         self.values = {**self._get_defaults(), **values}
         if self.selected_target:  # it may have been named by a reference or by a former ID
             self.values["target"] = str(self.selected_target.deployment.pk)
         self.unstored_releases = self._list_unstored_releases()
         prefix = str(environment.pk)
         data = {f"{prefix}-{name}": value for name, value in self.values.items()}
-        super().__init__(data if is_submitted and self.is_selected else None, initial=self.values, prefix=prefix)
+        should_validate = is_submitted and self.is_selected
+        super().__init__(data if should_validate else None, initial=self.values, prefix=prefix)
+        self._populate_choices(playbooks, max_stage)
+        self._configure_fields()
+
+    def _populate_choices(self, playbooks: PlaybookOptions, max_stage: int) -> None:
         self._set_choices("stage", [(number, f"Stage {number}") for number in range(1, max_stage + 1)])
         self._set_choices("playbook", [(playbook.slug, playbook.name) for playbook, _ in playbooks])
         target_choices = [(str(target.deployment.pk), _format_target(target)) for target in self.targets]
@@ -80,13 +94,21 @@ class MemberForm(forms.Form):
         self._set_choices("target", [("", "Select a release"), *target_choices])
         if self.values.get("include_unregistered") and not self.unstored_releases:
             self.fields["include_unregistered"].help_text = "The hosting provider lists no others, or did not respond."
-        self.fields["stage"].widget.attrs.update({**self.refresh_attributes, "aria-label": f"Stage of {environment}"})
+
+    def _configure_fields(self) -> None:
+        """Set the htmx attributes, add the playbook's inputs, and remove the fields that do not apply."""
+        stage_attributes = {**self.refresh_attributes, "aria-label": f"Stage of {self.environment}"}
+        self.fields["stage"].widget.attrs.update(stage_attributes)
+        # "edit" keeps this row expanded when it is rendered again.
+        detail_attributes = {**self.refresh_attributes, "hx-vals": json.dumps({"edit": self.prefix})}
         for name in ("target", "include_unregistered", "playbook"):
-            self.fields[name].widget.attrs.update({**self.refresh_attributes, "hx-vals": json.dumps({"edit": prefix})})
-        self.fields.update({f"input-{spec.name}": build_input_field(spec) for spec in self.input_specs})
-        if self.keeps_release:
+            self.fields[name].widget.attrs.update(detail_attributes)
+
+        for spec in self.input_specs:
+            self.fields[f"input-{spec.name}"] = build_input_field(spec)
+        if self.keeps_release:  # the playbook leaves the live release in place, so there is no target to select
             del self.fields["target"], self.fields["reason"]
-        if self.keeps_release or "hosting" not in environment.connected_roles:
+        if self.keeps_release or "hosting" not in self.environment.connected_roles:
             del self.fields["include_unregistered"]
 
     @property
@@ -114,9 +136,13 @@ class MemberForm(forms.Form):
     def detail_fields(self) -> list[forms.BoundField]:
         """The playbook's inputs and, unless the target is eligible, the reason for choosing it."""
         target = self.selected_target
-        needs_reason = not (target and target.is_eligible) or self.values.get("reason") or "reason" in self.errors
+        has_eligible_target = target is not None and target.is_eligible
+        is_reason_in_use = self.values.get("reason") or "reason" in self.errors
+        shows_reason = is_reason_in_use or not has_eligible_target
         fields = [field for field in self if field.name.startswith("input-")]
-        return [*fields, self["reason"]] if needs_reason and not self.keeps_release else fields
+        if shows_reason and not self.keeps_release:
+            fields.append(self["reason"])
+        return fields
 
     @property
     def needs_attention(self) -> bool:
@@ -142,14 +168,17 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
+        eligible_ids = (str(target.deployment.pk) for target in self.targets if target.is_eligible)
+        input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         return {
             "stage": "1",
             "playbook": self.selected_playbook.slug if self.selected_playbook else "",
-            "target": next((str(target.deployment.pk) for target in self.targets if target.is_eligible), ""),
-            **{f"input-{spec.name}": format_default(spec) for spec in self.input_specs},
+            "target": next(eligible_ids, ""),
+            **input_defaults,
         }
 
     def _list_unstored_releases(self) -> list[HostedDeployment]:
+        """Return the hosting provider's unregistered releases, if the user asked for them or has selected one."""
         has_unstored_target = self.values["target"] and self.selected_target is None
         is_requested = self.values.get("include_unregistered") or has_unstored_target
         return list_unstored_releases(self.environment) if is_requested and not self.keeps_release else []
@@ -159,13 +188,14 @@ class MemberForm(forms.Form):
 
 
 def _list_targets(incident: Incident, environment: Environment) -> list[Target]:
-    can_undo_rollout = environment.desired_id not in (None, environment.live_id)
+    """Return the selectable targets. The live release is one only while another release is being rolled out."""
+    can_undo_rollout = environment.desired_id is not None and environment.desired_id != environment.live_id
     targets = list_targets(environment, incident.started_at, query_host=False)
     return [target for target in targets if can_undo_rollout or not target.is_live]
 
 
 def _has_identifier(target: Target, identifier: str) -> bool:
-    """A release keeps its reference when it gets a row, and its former ID when it is merged."""
+    """Return whether `identifier` is the target's ID, its provider reference, or an ID that it had before a merge."""
     deployment = target.deployment
     return identifier in (str(deployment.pk), deployment.reference, *map(str, deployment.merged_ids))
 

@@ -37,18 +37,20 @@ def find_membership(rollback: Rollback) -> Membership | None:
 
 def get_controls(person: Person, status: GroupStatus) -> dict[str, object]:
     """Return whether the person may pause, resume or cancel the group now, with a reason if not."""
-    may_control, is_active = permissions.may_control(person, status), status.group.finished_at is None
+    may_control = permissions.may_control(person, status)
+    is_in_progress = status.group.approved_at is not None and status.group.finished_at is None
     return {
         "pause": bool(permissions.may_pause(person, status) and permissions.can_pause(status)),
         "resume": bool(may_control and permissions.can_resume(status)),
         "cancel": bool(may_control and permissions.can_cancel(status)),
-        "denial_reason": may_control.reason if is_active and status.group.approved_at else "",
+        "denial_reason": may_control.reason if is_in_progress else "",
     }
 
 
 def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     """Return the context of `rollbacks/_cancel.html` for cancelling the whole group."""
-    group, total = status.group, len(status.members)
+    group = status.group
+    total = len(status.members)
     dialog = {"url": reverse("rollbacks:cancel_group", args=[group.pk]), "points": []}
     if group.approved_at is None:
         lead = "No requests have been sent, so nothing will change."

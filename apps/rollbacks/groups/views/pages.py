@@ -59,7 +59,7 @@ def group_controls(request: Request, pk: UUID) -> HttpResponse:
 
 def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
     """Render the page. The approval form keeps what was posted, or what was saved before reauthentication."""
-    cursor = stream.get_latest_seq(request.organisation.pk)
+    cursor = stream.get_latest_seq(request.organisation.pk)  # first, so that the page is never older than the cursor
     progress = get_progress_or_404(request, pk)
     incident = progress.group.incident
     context: dict[str, object] = {
@@ -70,10 +70,13 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         "strip": build_header_context(incident) if can_see(request.person, incident) else None,
         "services": list(dict.fromkeys(member.run.service for member in progress.members)),
     }
-    form: QueryDict | None = request.POST or pop_pending_form(
-        request, reverse("rollbacks:create_group_approval", args=[pk])
-    )
+
+    approval_url = reverse("rollbacks:create_group_approval", args=[pk])
+    form: QueryDict | None = request.POST
+    if not form:
+        form = pop_pending_form(request, approval_url)
     if form:
+        # Accepted risks and the confirmation apply only to the plans that the user reviewed.
         is_same_plan = form.get("plan_hash") == progress.group.plan_hash
         context["submitted"] = {
             "accepts": form.getlist("accepts") if is_same_plan else [],
@@ -94,6 +97,7 @@ def get_first_member_or_404(request: Request, pk: UUID) -> Rollback:
     members = list(Rollback.objects.visible_to(request.person).filter(group_id=pk).order_by("number"))
     if not members:
         raise NotFoundError("Not found.")
-    member = next((member for member in members if may(request.person, SEE_INTERNAL, member)), members[0])
+    accessible_members = (member for member in members if may(request.person, SEE_INTERNAL, member))
+    member = next(accessible_members, members[0])  # if none is accessible, the check below raises
     may(request.person, SEE_INTERNAL, member).raise_if_denied()
     return member

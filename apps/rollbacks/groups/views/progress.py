@@ -95,18 +95,24 @@ class MemberProgress:
     @property
     def is_live_confirmed(self) -> bool:
         """Whether `live_status` was observed, is not contradicted, and is not being replaced by this run."""
-        status, finished_at = self.live_status, self.run.finished_at
-        is_only_registered = self.run.environment.live_source == SOURCE_REGISTRATION
-        if status.release is None or status.seen_at is None or is_only_registered or status.warnings:
+        status = self.live_status
+        if status.release is None or status.seen_at is None:
             return False
-        return bool(finished_at and status.seen_at > finished_at) or not self._has_unverified_switch()
+        is_only_registered = self.run.environment.live_source == SOURCE_REGISTRATION
+        if is_only_registered or status.warnings:
+            return False
+        if self.run.finished_at and status.seen_at > self.run.finished_at:
+            return True
+        return not self._has_unverified_switch()
 
     def _has_unverified_switch(self) -> bool:
+        """Return whether a step may have switched traffic to another release without that being verified."""
         for step, spec in zip(self.steps, self.plan["steps"], strict=True):
             if spec.get("serves_traffic") and has_run(step):
                 effect = get_step_change(step, spec).effect
                 is_verified = effect == Effect.CHANGED and step.is_done
-                if not is_verified and effect not in {Effect.UNCHANGED, Effect.UNDONE}:
+                may_have_changed = effect not in {Effect.UNCHANGED, Effect.UNDONE}
+                if may_have_changed and not is_verified:
                     return True
         return False
 
@@ -168,14 +174,13 @@ class GroupProgress:
     def stopped(self) -> list[MemberProgress]:
         """The visible members that need an operator, then those that started and ended without succeeding."""
         stopped_states = {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}
-        if not self.group.cancel_requested:
+        if not self.group.cancel_requested:  # these states are expected once the whole group is cancelled
             stopped_states |= {RollbackState.CANCELLED, RollbackState.SUPERSEDED}
-        stopped = [
-            member
-            for member in self.members
-            if member.has_started and (member.run.state in stopped_states or member.failure)
-        ]
-        return sorted(stopped, key=lambda member: member.run.state != RollbackState.NEEDS_OPERATOR)
+        started = [member for member in self.members if member.has_started]
+        stopped = [member for member in started if member.run.state in stopped_states or member.failure]
+        needing_operator = [member for member in stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
+        others = [member for member in stopped if member.run.state != RollbackState.NEEDS_OPERATOR]
+        return needing_operator + others
 
     @property
     def is_frozen(self) -> bool:
@@ -193,7 +198,9 @@ class GroupProgress:
         """Whether the plans must be updated or replaced before anyone can approve them."""
         if self.new_verdicts:
             return True
-        return self.group.state == RollbackState.AWAITING_APPROVAL and any(
+        if self.group.state != RollbackState.AWAITING_APPROVAL:
+            return False
+        return any(
             run.approval_request.state == ApprovalState.VOID or run.is_stale_in(run.environment)
             for run in self.status.members
         )
@@ -203,22 +210,29 @@ class GroupProgress:
         """When the stages that wait for an operator or an environment are cancelled, if they are waiting."""
         if not self.status.waiting or self.group.approved_at is None:
             return None
-        if not self.group.current_stage:
+        if not self.group.current_stage:  # the first stage must start before the approval expires
             return self.status.expires_at
-        return self.group.waiting_since + self.status.validity if self.group.waiting_since else None
+        if self.group.waiting_since is None:
+            return None
+        return self.group.waiting_since + self.status.validity
 
     def estimate_remaining(self, now: datetime) -> timedelta | None:
         """Return the sum of each remaining stage's slowest member, or None if the group is not advancing."""
-        if self.group.state not in ADVANCING_STATES or self.group.pause_requested or self.is_frozen:
+        if self.group.state not in ADVANCING_STATES:
+            return None
+        if self.group.pause_requested or self.is_frozen:
             return None
         if self.group.state == RollbackState.QUEUED or any(member.frozen_steps for member in self.members):
             return None
         remaining = timedelta()
         for runs in self._runs_by_stage.values():
-            ends = [estimate_recovery_at(run, run.steps.all(), now, blocker="") for run in runs]
-            if None in ends:
-                return None
-            remaining += max(now, *filter(None, ends)) - now
+            estimates = [estimate_recovery_at(run, run.steps.all(), now, blocker="") for run in runs]
+            stage_end = now
+            for estimate in estimates:
+                if estimate is None:
+                    return None
+                stage_end = max(stage_end, estimate)
+            remaining += stage_end - now
         return remaining
 
     @cached_property
@@ -239,7 +253,8 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
 
 def describe_progress(progress: GroupProgress) -> str:
     """Return one or two sentences on what the group is doing. They name only visible environments."""
-    group, status = progress.group, progress.status
+    group = progress.group
+    status = progress.status
     total = len(status.members)
     verified = f"{progress.verified_count} of {total} environments verified."
     if group.state == RollbackState.AWAITING_APPROVAL:
@@ -248,10 +263,14 @@ def describe_progress(progress: GroupProgress) -> str:
     if group.state == RollbackState.SUCCEEDED:
         return f"All {total} environments were rolled back and verified."
     if group.finished_at:
-        return f"{verified} {_describe_outcomes(progress.members)}".strip() if group.current_stage else group.reason
+        outcomes = _describe_outcomes(progress.members)
+        summary = f"{verified} {outcomes}".strip()
+        has_started = group.current_stage > 0
+        return summary if has_started else group.reason
     if group.state == RollbackState.NEEDS_OPERATOR:
         consequence = f" Stage {group.current_stage + 1} has not started." if status.is_blocked else ""
-        return (_describe_outcomes(progress.stopped) or "An environment that you cannot access stopped.") + consequence
+        problem = _describe_outcomes(progress.stopped) or "An environment that you cannot access stopped."
+        return problem + consequence
     if group.cancel_requested:
         return f"No new requests are sent. Requests in flight finish first. {verified}"
     if group.state == RollbackState.PAUSED:
@@ -271,10 +290,12 @@ def _describe_outcomes(members: Sequence[MemberProgress]) -> str:
     for member in members:
         if member.run.state != RollbackState.SUCCEEDED:
             names_by_label.setdefault(member.run.get_state_display(), []).append(str(member.run.environment))
-    return " ".join(
-        f"{label}: {join_names(names, 'and') if len(names) <= MAX_NAMED_MEMBERS else f'{len(names)} environments'}."
-        for label, names in names_by_label.items()
-    )
+
+    sentences = []
+    for label, names in names_by_label.items():
+        environments = join_names(names, "and") if len(names) <= MAX_NAMED_MEMBERS else f"{len(names)} environments"
+        sentences.append(f"{label}: {environments}.")
+    return " ".join(sentences)
 
 
 def _count_verified(runs: Sequence[Rollback]) -> int:

@@ -40,14 +40,19 @@ def new_group(request: Request) -> HttpResponse:
     add_form = AddEnvironmentForm(request.person, request.POST or None)
     edit_action = clean_or_raise(EditActionForm(request.POST))
     is_edit = add_form.errors or any(edit_action.values())
-    if add_form.is_valid() and (environment := add_form.cleaned_data["add"]):
-        rows[environment.pk] = {**rows.get(environment.pk, {}), **SELECTED}
-        add_form = AddEnvironmentForm(request.person)
+    added_environment = add_form.cleaned_data["add"] if add_form.is_valid() else None
+    if added_environment:
+        existing_values = rows.get(added_environment.pk, {})
+        rows[added_environment.pk] = {**existing_values, **SELECTED}
+        add_form = AddEnvironmentForm(request.person)  # clear the picker
+
     is_submitted = request.method == "POST" and not is_edit
     form = GroupProposalForm(incident, request.person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
     if is_submitted and form.is_valid():
         try:
-            return redirect(proposals.propose(proposals.prepare(incident, by=request.person, stages=form.get_stages())))
+            drafts = proposals.prepare(incident, by=request.person, stages=form.get_stages())
+            group = proposals.propose(drafts)
+            return redirect(group)
         except ApplicationError as error:
             form.add_error(error)
     context = {
@@ -62,26 +67,32 @@ def new_group(request: Request) -> HttpResponse:
 
 def _get_initial_rows(request: Request, incident: Incident) -> Rows:
     """List the affected environments, and select those that still need a rollback or that the URL names."""
-    if "again" in request.GET:
+    if "again" in request.GET:  # the ID of an earlier group to propose again
         return _get_remaining_rows(request, incident)
-    rows = {status.environment.pk: {} if status.is_mitigated else SELECTED for status in list_statuses(incident)}
-    return {**rows, **dict.fromkeys(parse_ids(request.GET.getlist("environment")), SELECTED)}
+    rows: Rows = {}
+    for status in list_statuses(incident):
+        rows[status.environment.pk] = {} if status.is_mitigated else SELECTED
+    for environment_id in parse_ids(request.GET.getlist("environment")):
+        rows[environment_id] = SELECTED
+    return rows
 
 
 def _get_remaining_rows(request: Request, incident: Incident) -> Rows:
-    """Repeat the members of the group named by `again` that did not succeed, in the same order."""
+    """Return prefilled rows for the unsuccessful members of the group whose ID is in the `again` query parameter."""
     group_ids = parse_ids([request.GET["again"]])
     progress = get_progress_or_404(request, group_ids[0]) if group_ids else None
     if progress is None or progress.group.incident_id != incident.pk:
         raise NotFoundError("Not found.")
     members = list_remaining(progress)
     stages = sorted({member.run.group_stage for member in members})
+    # Keep the order of the stages, but close the gaps left by those that succeeded.
+    new_stage_numbers = {stage: number for number, stage in enumerate(stages, start=1)}
     return {
         member.run.environment_id: {
             **SELECTED,
             **get_form_values(member.run),
             "playbook": member.run.revision.playbook.slug,
-            "stage": str(stages.index(member.run.group_stage) + 1),
+            "stage": str(new_stage_numbers[member.run.group_stage]),
         }
         for member in members
     }

@@ -43,9 +43,14 @@ def _assign_by_service(environments: Sequence[Environment]) -> list[int]:
     return [service_ids.index(environment.service_id) + 1 for environment in environments]
 
 
+def _assign_canary(environments: Sequence[Environment]) -> list[int]:
+    """Put the first environment in stage 1, and all others in stage 2."""
+    return [1 if index == 0 else 2 for index in range(len(environments))]
+
+
 PRESETS = {
     "all": Preset("All in parallel", lambda environments: [1] * len(environments)),
-    "canary": Preset("One first, then the rest", lambda environments: [1, *[2] * len(environments)][:-1]),
+    "canary": Preset("One first, then the rest", _assign_canary),
     "services": Preset("One service at a time", _assign_by_service),
     "sequential": Preset("One at a time", lambda environments: list(range(1, len(environments) + 1))),
 }
@@ -117,7 +122,10 @@ class GroupProposalForm:
             )
             for environment in environments
         ]
-        if is_submitted and any(rows[pk].get("selected") for pk in rows.keys() - {row.pk for row in environments}):
+
+        unavailable_ids = rows.keys() - {environment.pk for environment in environments}
+        has_unavailable_selection = any(rows[environment_id].get("selected") for environment_id in unavailable_ids)
+        if is_submitted and has_unavailable_selection:
             self.error = "A selected environment is no longer available to you and was removed. Check the others."
 
     @property
@@ -130,13 +138,18 @@ class GroupProposalForm:
         environments = [member.environment for member in self.members]
         selected_environments = [member.environment for member in self.selected]
         current_stages = [member.values["stage"] for member in self.selected]
-        distinct: dict[tuple[int, ...], str] = {}
+
+        seen_orders = []
+        choices = []
         for name, preset in PRESETS.items():
-            distinct.setdefault(tuple(preset.assign(environments)), name)
-        return [
-            (name, PRESETS[name].label, list(map(str, PRESETS[name].assign(selected_environments))) == current_stages)
-            for name in distinct.values()
-        ]
+            order = preset.assign(environments)
+            if order in seen_orders:  # an earlier preset assigns the same stages
+                continue
+            seen_orders.append(order)
+            preset_stages = [str(stage) for stage in preset.assign(selected_environments)]
+            is_current = preset_stages == current_stages
+            choices.append((name, preset.label, is_current))
+        return choices
 
     def is_valid(self) -> bool:
         """Validate the selected environments, and set `error` if the proposal cannot be submitted."""
@@ -172,9 +185,12 @@ class GroupProposalForm:
 
 
 def _apply_preset(preset: Preset, environments: Iterable[Environment], rows: Rows) -> Rows:
+    """Return a copy of `rows` in which the selected environments have the preset's stages."""
     selected = [environment for environment in environments if rows[environment.pk].get("selected")]
-    stages = dict(zip((environment.pk for environment in selected), preset.assign(selected), strict=True))
-    return {pk: {**values, "stage": str(stages[pk])} if pk in stages else values for pk, values in rows.items()}
+    updated_rows = dict(rows)
+    for environment, stage in zip(selected, preset.assign(selected), strict=True):
+        updated_rows[environment.pk] = {**rows[environment.pk], "stage": str(stage)}
+    return updated_rows
 
 
 def _map_unfinished_runs(environments: Sequence[Environment]) -> Mapping[UUID, Rollback]:

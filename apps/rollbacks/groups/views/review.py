@@ -45,11 +45,12 @@ def collect(
     list_values: Callable[[MemberProgress], Iterable[T]],
     key: Callable[[T], Hashable] = repr,
 ) -> list[SharedItem[T]]:
-    """Return the members' distinct values in order of first appearance."""
+    """Return each distinct value with the members that have it, in order of first appearance."""
     first_values: dict[Hashable, T] = {}
     owners: dict[Hashable, list[MemberProgress]] = defaultdict(list)
     for member in members:
-        for value_key, value in {key(value): value for value in list_values(member)}.items():
+        distinct_values = {key(value): value for value in list_values(member)}
+        for value_key, value in distinct_values.items():
             first_values.setdefault(value_key, value)
             owners[value_key].append(member)
     return [
@@ -62,28 +63,28 @@ def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem
     """Return one approval card for each set of members that have the same rule and the same decisions."""
     requests = [member.run.approval_request for member in members]
     prefetch_related_objects(requests, *CARD_PREFETCHES, "confirmed_by")
-    return [
-        SharedItem(build_card(section.value), section.members, section.applies_to_all)
-        for section in collect(members, lambda member: [member.run.approval_request], _get_approval_key)
-    ]
+    sections = collect(members, lambda member: [member.run.approval_request], key=_get_approval_key)
+    return [SharedItem(build_card(section.value), section.members, section.applies_to_all) for section in sections]
 
 
 def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Rollback]]:
     """Return one run for each distinct pair of replaced and restored code."""
-    return collect(
-        members,
-        lambda member: [member.run] if member.run.previous and replaces_release(member.run) else [],
-        _get_code_key,
-    )
+
+    def list_release_changes(member: MemberProgress) -> list[Rollback]:
+        run = member.run
+        return [run] if run.previous and replaces_release(run) else []
+
+    return collect(members, list_release_changes, key=_get_code_key)
 
 
 def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberProgress]]:
     """Return one member for each distinct way in which members stopped."""
-    failures = collect(
-        stopped,
-        lambda member: [member],
-        lambda member: (member.run.state, *(member.failure.lines if member.failure else [member.run.reason])),
-    )
+
+    def get_failure_key(member: MemberProgress) -> Hashable:
+        lines = member.failure.lines if member.failure else [member.run.reason]
+        return (member.run.state, *lines)
+
+    failures = collect(stopped, lambda member: [member], key=get_failure_key)
     return [SharedItem(failure.value, failure.members, applies_to_all=False) for failure in failures]
 
 
@@ -105,6 +106,7 @@ def build_review(
 
 
 def _get_approval_key(approval_request: ApprovalRequest) -> Hashable:
+    """Return a key that is equal for requests with the same state, required approvers and decisions."""
     return (
         approval_request.state,
         approval_request.confirmed_by_id,
@@ -127,7 +129,10 @@ def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
 
 def _list_schema_verdicts(member: MemberProgress) -> list[SchemaVerdictSpec]:
     verdict = schema_compatibility.get_plan_verdict(member.plan)
-    return [verdict] if verdict and (verdict["migrations"] or verdict.get("changes")) else []
+    if not verdict:
+        return []
+    has_schema_changes = verdict["migrations"] or verdict.get("changes")
+    return [verdict] if has_schema_changes else []
 
 
 def _list_precautions(member: MemberProgress) -> list[Sequence[str]]:
@@ -137,12 +142,13 @@ def _list_precautions(member: MemberProgress) -> list[Sequence[str]]:
 
 def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
     """Return the plan's display context. The target is named by version, since its ID differs in each environment."""
-    run, plan = member.run, member.plan
+    run = member.run
+    plan = member.plan
     rows = [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]]
     for row in rows:
-        row["detail"] = " ".join(
-            run.target.version if word == run.target.reference else word for word in row["detail"].split(" ")
-        )
+        words = row["detail"].split(" ")
+        display_words = [run.target.version if word == run.target.reference else word for word in words]
+        row["detail"] = " ".join(display_words)
     return {
         "playbook": f"{run.revision.playbook.name}, revision {run.revision.number}",
         "rows": rows,

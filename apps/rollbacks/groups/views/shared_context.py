@@ -35,12 +35,13 @@ TOPIC = "rollback-group"  # keyed by the audience's first visible member, agains
 
 def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dict[str, object]:
     """Return the context for all viewers with this internal visibility."""
-    group, members, now = progress.group, progress.members, timezone.now()
+    group = progress.group
+    members = progress.members
+    now = timezone.now()
     sections = review.list_approval_sections(members)
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
-    open_requests = [
-        member.run.approval_request for member in members if member.run.approval_request.state == ApprovalState.OPEN
-    ]
+    requests = [member.run.approval_request for member in members]
+    open_requests = [request for request in requests if request.state == ApprovalState.OPEN]
     return {
         "group": group,
         "incident_url": get_label(group.incident, visibility).url,
@@ -54,7 +55,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "approval_sections": sections,
         "most_urgent_request": min(open_requests, key=lambda request: request.current_deadline, default=None),
         "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
-        "review": None if group.approved_at else review.build_review(members, sections[0].value["names"]),
+        "review": None if group.approved_at else review.build_review(members, role_labels=sections[0].value["names"]),
         "code_changes": review.list_code_changes(members),
         "entries": _list_entries(progress),
     }
@@ -81,8 +82,14 @@ def _list_runs_ahead(progress: GroupProgress, now: datetime) -> list[tuple[Membe
     other_runs = Rollback.objects.active().exclude(group=progress.group)
     environment_ids = [member.run.environment_id for member in progress.members]
     busy_ids = set(other_runs.filter(environment__in=environment_ids).values_list("environment_id", flat=True))
-    busy_members = (member for member in progress.members if member.run.environment_id in busy_ids)
-    return [(member, run_ahead) for member in busy_members if (run_ahead := find_run_ahead(member.run, now))]
+
+    runs_ahead = []
+    for member in progress.members:
+        if member.run.environment_id in busy_ids:
+            run_ahead = find_run_ahead(member.run, now)
+            if run_ahead:
+                runs_ahead.append((member, run_ahead))
+    return runs_ahead
 
 
 def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
@@ -99,7 +106,9 @@ def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
 
 def _list_entries(progress: GroupProgress) -> list[Entry]:
     """Return the latest events of the group, and of its visible members and their approval requests."""
-    group, runs = progress.group, [member.run for member in progress.members]
+    group = progress.group
+    runs = [member.run for member in progress.members]
+    # "question" is the stored subject kind of an approval request.
     is_relevant = (
         Q(subject_kind=get_subject_kind(type(group)), subject_id=str(group.pk))
         | Q(subject_kind="rollback", subject_id__in=[str(run.pk) for run in runs])
@@ -107,4 +116,5 @@ def _list_entries(progress: GroupProgress) -> list[Entry]:
     )
     events = Event.objects.for_incident(group.incident_id).filter(is_relevant, seq__isnull=False)
     latest_events = events.exclude(kind__in=list_verbose_kinds()).order_by("-seq")[:MAX_EVENTS_READ]
-    return [build_entry(event) for event in fold_member_events(latest_events, runs)[:MAX_ENTRIES]]
+    folded_events = fold_member_events(latest_events, runs)
+    return [build_entry(event) for event in folded_events[:MAX_ENTRIES]]
