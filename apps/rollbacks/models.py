@@ -75,9 +75,10 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
         later_runs = Rollback.objects.filter(
             environment=OuterRef("environment"), approved_at__gt=OuterRef("approved_at")
         )
-        return self.exclude(
-            Exists(later_runs.filter(Q(state__in=sorted(ACTIVE_STATES)) | Q(first_call_at__isnull=False)))
-        )
+        is_active = Q(state__in=sorted(ACTIVE_STATES))
+        has_sent_request = Q(first_call_at__isnull=False)
+        successors = later_runs.filter(is_active | has_sent_request)
+        return self.exclude(Exists(successors))
 
     def first_per_group(self) -> RollbackQuerySet:
         """Keep one of these runs for each coordinated rollback, to represent it in a list."""
@@ -187,9 +188,11 @@ class Rollback(OrganisationRow):
 
     def is_stale_in(self, environment: Environment) -> bool:
         """Return whether `environment` has moved away from the release that the plan replaces."""
-        if self.kind != "rollback" or self.target_id == self.previous_id or environment.desired_id is None:
-            return environment.live_id != self.previous_id
-        return environment.rollback_source(self.target) != self.previous
+        rolls_back_release = self.kind == "rollback" and self.target_id != self.previous_id
+        if rolls_back_release and environment.desired_id is not None:
+            # During a rollout, the release to roll back from may be the desired one instead of the live one.
+            return environment.rollback_source(self.target) != self.previous
+        return environment.live_id != self.previous_id
 
     @property
     def has_successor(self) -> bool:

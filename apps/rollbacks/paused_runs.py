@@ -34,6 +34,7 @@ from apps.rollbacks.states import RollbackState
 from apps.rollbacks.step_requests import RESUME_KIND
 
 RESUME_RULE_NAME = "Resume after a long pause"
+MAX_RULE_REASON_LENGTH = 300
 
 
 class ApprovalValidity(StrEnum):
@@ -80,10 +81,10 @@ def renew_approval(rollback: Rollback) -> None:
 
 def has_other_approver(rollback: Rollback, *, by: Person) -> bool:
     """Return True if someone other than `by` could approve resuming the run."""
-    eligible_holdings = RoleAssignment.objects.filter(
+    assignments = RoleAssignment.objects.filter(
         role__slug__in=_get_approver_roles(rollback), organisation_id=rollback.organisation_id
     )
-    return eligible_holdings.filter(person__active=True, person__user__is_active=True).exclude(person=by).exists()
+    return assignments.filter(person__active=True, person__user__is_active=True).exclude(person=by).exists()
 
 
 def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> ApprovalRequest:
@@ -94,9 +95,10 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> A
     step = _get_next_step(rollback)
     if existing_request := get_open_resume_requests(rollback).first():
         return existing_request
-    policy = SubjectPolicy(
-        RESUME_RULE_NAME, {"any_of": _get_approver_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
-    )
+
+    approver_roles = _get_approver_roles(rollback)
+    # `floor` makes this the minimum requirement, whatever the organisation's rules say.
+    policy = SubjectPolicy(RESUME_RULE_NAME, {"any_of": approver_roles, "needed": 1}, DUE_MINUTES, floor=True)
     lock_rules_shared(rollback.organisation_id)
     default_rule = DefaultRule(policy, rollback.approval_request.required_permission)
     policy_decision = evaluate_for_run(rollback, RESUME_KIND, default_rule)
@@ -115,7 +117,7 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> A
             "position": step.position,
         },
         environment=rollback.environment,
-        rule_reason=as_sentence(reason)[:300],
+        rule_reason=as_sentence(reason)[:MAX_RULE_REASON_LENGTH],
         **policy_decision.as_request_kwargs(),
     )
 
@@ -141,12 +143,9 @@ def has_made_changes(rollback: Rollback) -> bool:
 
 def _get_approver_roles(rollback: Rollback) -> list[str]:
     """Return the slugs of the roles that may approve starting this run."""
-    return sorted(
-        role.slug
-        for role in list_roles_with_permission(
-            rollback.organisation_id, rollback.approval_request.required_permission, rollback
-        )
-    )
+    permission_code = rollback.approval_request.required_permission
+    roles = list_roles_with_permission(rollback.organisation_id, permission_code, rollback)
+    return sorted(role.slug for role in roles)
 
 
 def _get_next_step(rollback: Rollback) -> Step:

@@ -18,7 +18,10 @@ def may_propose(person: Actor, scope: Environment | Rollback) -> PermissionResul
 
 
 def may_take_part(person: Actor, *runs: Rollback) -> PermissionResult:
-    """Check whether the person may learn why a decision is not accepted. Each run's rule decides if it counts."""
+    """Check whether the person may view internal details of, propose or approve at least one of the runs.
+
+    Only such a person may learn why their vote is refused. Each run's approval rule decides whether it counts.
+    """
     for run in runs:
         codes = (permission_codes.SEE_INTERNAL, permission_codes.PROPOSE, run.approval_request.required_permission)
         if can_see(person, run) and any(may(person, code, run) for code in codes):
@@ -51,8 +54,9 @@ def can_resume(rollback: Rollback) -> PermissionResult:
 
 def can_cancel(rollback: Rollback) -> PermissionResult:
     """Check whether the run's state allows cancelling."""
-    if rollback.cancel_requested and rollback.state not in {*FINAL_STATES, RollbackState.NEEDS_OPERATOR}:
-        return deny("This run is already being cancelled.")
     if rollback.state in FINAL_STATES:
         return deny(f"{rollback.reference} cannot be cancelled in state “{rollback.get_state_display()}”.")
+    # A cancellation that has stopped for an operator can be requested again.
+    if rollback.cancel_requested and rollback.state != RollbackState.NEEDS_OPERATOR:
+        return deny("This run is already being cancelled.")
     return ALLOWED

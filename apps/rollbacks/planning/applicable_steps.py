@@ -9,7 +9,7 @@ from typing import NamedTuple
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
-from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS
+from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS, Condition
 from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep, Step
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, StepSpec
@@ -53,6 +53,8 @@ def build_condition_facts(
         migrations = [vars(migration) for migration in reverted_migrations]
     are_reversible = bool(migrations) and all(migration.get("reversible") for migration in migrations)
     connected_roles = incident.environment.connected_roles
+    connection_facts = {fact: role in connected_roles for fact, role in ROLE_BY_CONNECTION_FACT.items()}
+    input_facts = {f"inputs.{name}": value for name, value in inputs.items()}
     return {
         "release.flags": live.flags if live else [],
         "release.env_changes": reverted.env_changes,
@@ -62,8 +64,8 @@ def build_condition_facts(
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.severity,
         "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),
-        **{fact: role in connected_roles for fact, role in ROLE_BY_CONNECTION_FACT.items()},
-        **{f"inputs.{name}": value for name, value in inputs.items()},
+        **connection_facts,
+        **input_facts,
     }
 
 
@@ -91,7 +93,9 @@ def preview_steps(definition: Definition, facts: Mapping[str, object]) -> list[t
 
 def require_effective_plan(full_definition: Definition, steps: Iterable[Step], omitted: Sequence[OmittedStep]) -> None:
     """Raise `InvalidInputError` if the conditions leave only checks and notifications."""
-    if any(_makes_changes(step) for step in steps) or not any(_makes_changes(step) for step in full_definition.steps):
+    plan_makes_changes = any(_makes_changes(step) for step in steps)
+    playbook_makes_changes = any(_makes_changes(step) for step in full_definition.steps)
+    if plan_makes_changes or not playbook_makes_changes:
         return
     reasons = "; ".join(f"“{omitted_step.name}” because {omitted_step.reason}" for omitted_step in omitted)
     raise InvalidInputError(
@@ -104,15 +108,19 @@ def require_effective_plan(full_definition: Definition, steps: Iterable[Step], o
 def validate_toggles(steps: Sequence[StepSpec]) -> None:
     """Raise `InvalidInputError` if a toggle could stay on after the run ends."""
     for step in steps:
-        turns_on, turns_off, label = step.get("turns_on"), step.get("turns_off"), f"Step {step['position']}"
-        if turns_on and not any(
-            later_step.get("turns_off") == turns_on for later_step in steps if later_step["position"] > step["position"]
-        ):
+        label = f"Step {step['position']}"
+        turns_on = step.get("turns_on")
+        turned_off_later = [other.get("turns_off") for other in steps if other["position"] > step["position"]]
+        if turns_on and turns_on not in turned_off_later:
             raise InvalidInputError(
                 f"{label} enables “{turns_on}”, but no later step disables it. Add a cleanup step to the playbook.",
                 field="playbook",
             )
-        if turns_off and (is_irreversible(step) or "approvals" in step):
+
+        turns_off = step.get("turns_off")
+        if not turns_off:
+            continue
+        if is_irreversible(step) or "approvals" in step:
             raise InvalidInputError(
                 f"{label} disables “{turns_off}” and must always run, so it cannot be destructive or require "
                 "approval. Edit the step in the playbook.",
@@ -130,15 +138,20 @@ def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) ->
 
     A step that turns a toggle off is included exactly when the toggle is turned on.
     """
-    omitted = {index for index, step in enumerate(steps) for condition in step.only_if if not condition.evaluate(facts)}
+    omitted = {index for index, step in enumerate(steps) if _list_failed_conditions(step, facts)}
+    toggle_names = {step.turns_on for step in steps if step.turns_on}
     turned_on = {step.turns_on for index, step in enumerate(steps) if index not in omitted}
-    for toggle_name in {step.turns_on for step in steps} - {""}:
+    for toggle_name in toggle_names:
         cleanup_indexes = {index for index, step in enumerate(steps) if step.turns_off == toggle_name}
         if toggle_name not in turned_on:
             omitted |= cleanup_indexes
-        elif cleanup_indexes <= omitted:
+        elif cleanup_indexes.issubset(omitted):  # the toggle would stay on, so ignore the cleanup steps' conditions
             omitted -= cleanup_indexes
     return omitted
+
+
+def _list_failed_conditions(step: Step, facts: Mapping[str, object]) -> list[Condition]:
+    return [condition for condition in step.only_if if not condition.evaluate(facts)]
 
 
 def _makes_changes(step: Step) -> bool:
@@ -146,10 +159,12 @@ def _makes_changes(step: Step) -> bool:
 
 
 def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
-    """Describe the negation of each failed condition. A step without one is omitted because of its toggle."""
-    failed = [condition for condition in step.only_if if not condition.evaluate(facts)]
-    negations = [replace(condition, negated=not condition.negated).describe() for condition in failed]
-    return " and ".join(negations) or f"“{step.turns_off}” is not enabled"
+    """Return a clause that explains why the step is omitted."""
+    failed_conditions = _list_failed_conditions(step, facts)
+    if not failed_conditions:  # a cleanup step whose toggle is never turned on
+        return f"“{step.turns_off}” is not enabled"
+    negations = [replace(condition, negated=not condition.negated) for condition in failed_conditions]
+    return " and ".join(negation.describe() for negation in negations)
 
 
 @dataclass(frozen=True)
@@ -171,10 +186,10 @@ def get_reverted_changes(live: Deployment | None, target: Deployment | None = No
     releases = [live]
     if target is not None:
         after_target = Deployment.objects.filter(environment_id=live.environment_id, deployed_at__gt=target.deployed_at)
-        releases += (
-            after_target.filter(deployed_at__lte=live.deployed_at).exclude(pk=live.pk).order_by("-deployed_at", "-pk")
-        )
-    return RevertedChanges(
-        env_changes=tuple(change for release in releases for change in release.env_changes),
-        losses=tuple(dict.fromkeys(str(loss) for release in releases for loss in release.losses)),
-    )
+        intermediate_releases = after_target.filter(deployed_at__lte=live.deployed_at).exclude(pk=live.pk)
+        releases.extend(intermediate_releases.order_by("-deployed_at", "-pk"))
+
+    env_changes = tuple(change for release in releases for change in release.env_changes)
+    losses = [str(loss) for release in releases for loss in release.losses]
+    unique_losses = tuple(dict.fromkeys(losses))
+    return RevertedChanges(env_changes=env_changes, losses=unique_losses)

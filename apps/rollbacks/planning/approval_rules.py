@@ -125,7 +125,8 @@ def predict_start_policies(
             impacts=incident.impacts | get_playbook_impacts(definition, catalogue) | get_step_impacts([], losses),
             changes_production=in_production,
         )
-        cases.append((situation, build_playbook_rule(definition, candidate.revision, incident.severity)))
+        playbook_rule = build_playbook_rule(definition, candidate.revision, incident.severity)
+        cases.append((situation, playbook_rule))
     return evaluate_situations(incident.organisation_id, cases)
 
 
@@ -136,7 +137,7 @@ def get_second_operator_rule(rollback: Rollback) -> DefaultRule:
 
 
 def get_start_rule(rollback: Rollback) -> DefaultRule:
-    """Return the start's approval rule, or the second operator rule if it needed no approver."""
+    """Return the rule under which the run was approved, or the two-operator rule if it needed no approver."""
     rule = rollback.approval_request.rule
     if not (rule.get("all_of") or rule.get("any_of")):
         return get_second_operator_rule(rollback)
@@ -189,13 +190,15 @@ def assign_step_approvers(
     organisation_id = environment.organisation_id
     step_rule_ids = _get_step_rule_ids(environment)
     for step, spec in zip(definition.steps, steps, strict=True):
-        if step.approvals is None and not (step_rule_ids and is_irreversible(spec)):
+        may_match_step_rule = bool(step_rule_ids) and is_irreversible(spec)
+        if step.approvals is None and not may_match_step_rule:
             continue
+        in_production = has_changing_step([spec], production_roles)
         situation = Situation(
             kind=get_approval_kind(spec["kind"]),
             severity=incident.severity,
             procedure=definition.slug,
-            scopes=get_environment_scopes(environment, reaches_production=has_changing_step([spec], production_roles)),
+            scopes=get_environment_scopes(environment, reaches_production=in_production),
             impacts=incident.impacts | get_step_impacts([spec], list_step_losses(spec)),
         )
         policy_decision = evaluate_situation(organisation_id, situation, _get_step_rule(step, spec["position"]))
@@ -204,7 +207,11 @@ def assign_step_approvers(
 
 
 def predict_step_policies(incident: Incident, definition: Definition) -> dict[int, PolicyDecision]:
-    """Predict the approvals that `assign_step_approvers` would add, by position, without a plan."""
+    """Predict who must approve each step before a plan exists, keyed by step position.
+
+    A step needs approval if the playbook names approvers for it, or if it is irreversible and matches one of the
+    organisation's rules for steps.
+    """
     environment = incident.environment
     step_rule_ids = _get_step_rule_ids(environment)
     production_roles = get_production_roles(environment)
@@ -213,7 +220,9 @@ def predict_step_policies(incident: Incident, definition: Definition) -> dict[in
     for position, step in enumerate(definition.steps, start=1):
         single_step = replace(definition, steps=(step,), losses=())
         impacts = get_playbook_impacts(single_step, catalogue)
-        if step.approvals is None and not (step_rule_ids and impacts & {DESTRUCTIVE, DATA_LOSS}):
+        is_step_irreversible = DESTRUCTIVE in impacts or DATA_LOSS in impacts
+        may_match_step_rule = bool(step_rule_ids) and is_step_irreversible
+        if step.approvals is None and not may_match_step_rule:
             continue
         in_production = would_change(single_step, catalogue, production_roles)
         situation = Situation(
@@ -265,7 +274,9 @@ def get_approval_blockers(
     start_blocker = get_blocker(policy_decision.required_approvers, policy_decision.required_permission)
     for spec in steps:
         requirement = spec.get("approvals")
-        reason = get_blocker(requirement, requirement["right"]) if requirement else ""
+        if not requirement:
+            continue
+        reason = get_blocker(requirement, permission_code=requirement["right"])
         if reason:
             return ApprovalBlockers(start_blocker, step=f"Step {spec['position']} ({spec['name']}): {reason}")
     return ApprovalBlockers(start_blocker, step="")
@@ -277,24 +288,28 @@ def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:
 
 def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str]) -> bool:
     """Return True if a step-specific rule requires approval. A general rule is already satisfied by the start."""
-    return not policy_decision.needs_no_approval and any(
-        rule.rule_id in step_rule_ids for rule in policy_decision.considered
-    )
+    if policy_decision.needs_no_approval:
+        return False
+    return any(rule.rule_id in step_rule_ids for rule in policy_decision.considered)
 
 
 def get_outdated_reason(rollback: Rollback) -> str:
     """Explain that the incident was reassessed and needs different approvers, or return ""."""
-    stored_rule, incident = rollback.approval_request.rule, rollback.incident
-    decided_by = stored_rule.get("decided_by")
+    incident = rollback.incident
+    stored_rule = rollback.approval_request.rule
+    decided_by = stored_rule.get("decided_by")  # records the situation for which the rule was selected
     if decided_by is None:
         return ""
     stored_situation = decided_by["situation"]
     severity_changed = stored_situation["severity"] != incident.severity
-    impacts_changed = INCIDENT_IMPACTS & set(stored_situation["impacts"]) != incident.impacts
+    stored_incident_impacts = INCIDENT_IMPACTS.intersection(stored_situation["impacts"])
+    impacts_changed = stored_incident_impacts != incident.impacts
     if not (severity_changed or impacts_changed):
         return ""
+
+    # Evaluate the rules again for the incident as it is now.
     default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, incident.severity)
-    plan_impacts = _get_plan_impacts(load_plan(rollback), None)
+    plan_impacts = _get_plan_impacts(load_plan(rollback), position=None)
     old_situation = Situation.from_json(stored_situation)
     new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
     current_rule = evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()

@@ -26,6 +26,9 @@ from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
 
 MENTIONS_PARAMETER = "mentions"  # lists the accounts to mention
+MARKER_KEY_LENGTH = 24
+RUN_DIGEST_LENGTH = 12
+MAX_ATTEMPT_REASON_LENGTH = 250
 _mention_resolver: RequiredHook[Callable[[Any, str], Sequence[str]]] = RequiredHook("mention resolver")
 
 
@@ -73,7 +76,10 @@ class PlannedStep:
     @property
     def mutating_connection_id(self) -> str:
         """The ID of the connection through which the step changes a live system, or "" if it changes none."""
-        if self.kind != "action" or (self.spec["risk"] == Risk.SAFE and self.spec["action"] not in FLAG_ACTIONS):
+        if self.kind != "action":
+            return ""
+        # A flag action changes a live system even if it is rated safe.
+        if self.spec["risk"] == Risk.SAFE and self.spec["action"] not in FLAG_ACTIONS:
             return ""
         return str(self.spec["connection"]["id"])
 
@@ -86,7 +92,8 @@ class PlannedStep:
         """Return the approved call for a part. A message template is rendered here, just before it is sent."""
         parameters = self.spec["parameters"]
         if self.spec.get("rendered_when_sent"):
-            parameters = substitute(parameters, {**self.spec["values"], "time.now": f"{timezone.now():%H:%M} UTC"})
+            values = {**self.spec["values"], "time.now": f"{timezone.now():%H:%M} UTC"}
+            parameters = substitute(parameters, values)
             parameters = self._add_mentions(parameters)
         return ActionCall(self.spec["action"], parameters, part)
 
@@ -97,15 +104,16 @@ class PlannedStep:
         """
         text = str(self.spec["parameters"].get("text", ""))
         declared_names = {parameter.name for parameter in self.action.parameters}
-        name = match_name(MENTIONS_PARAMETER, declared_names)
-        if "@" not in text or name not in declared_names:
+        mentions_key = match_name(MENTIONS_PARAMETER, declared_names)
+        if "@" not in text or mentions_key not in declared_names:
             return parameters
         resolve_mentions = _mention_resolver.get()
         mentions = resolve_mentions(self.spec["connection"]["id"], text)
         if not mentions:
             return parameters
         parameters = match_keys(parameters, declared_names)
-        return {**parameters, name: [*(parameters.get(name) or []), *mentions]}
+        existing_mentions = parameters.get(mentions_key) or []
+        return {**parameters, mentions_key: [*existing_mentions, *mentions]}
 
     def build_undo_call(self, part: str) -> ActionCall | None:
         """Return the approved call that undoes a part, or None."""
@@ -128,7 +136,8 @@ class PlannedStep:
         """
         connection = self._get_connection(rollback)
         planned = self.spec["connection"]
-        if connection.version not in (planned["version"], rollback.accepted_versions.get(planned["id"])):
+        accepted_version = rollback.accepted_versions.get(planned["id"])
+        if connection.version not in (planned["version"], accepted_version):
             raise CredentialsReplacedError(connection.name)
         return credentials.load_config(connection)
 
@@ -175,24 +184,32 @@ def build_attempt_context(
     `earlier_attempts` are this part's attempts so far, oldest first.
     """
     key = build_idempotency_key(rollback, planned_step.position, part, kind)
-    incident, attempts = rollback.incident, list(earlier_attempts)
+    run_digest = hashlib.sha256(rollback.pk.bytes).hexdigest()
+    attempts = list(earlier_attempts)
+    latest_evidence = attempts[-1].evidence if attempts else {}
+
+    incident = rollback.incident
     reason = f"{incident.reference}, {rollback.reference} step {planned_step.position}"
-    # The run page logs each request, and only the primary environment's viewers are sure to see the incident.
+    # The reason appears in the run's log. Add the title only in the incident's primary environment, because viewers
+    # of other environments may not have access to the incident.
     if rollback.environment_id == incident.environment_id:
         reason += f": {incident.title}"
     return AttemptContext(
         idempotency_key=key,
         attempt_id=str(attempt_id),
-        marker=f"rollback-portal:{key[:24]}",
-        reason=reason[:250],
-        run=hashlib.sha256(rollback.pk.bytes).hexdigest()[:12],
+        marker=f"rollback-portal:{key[:MARKER_KEY_LENGTH]}",
+        reason=reason[:MAX_ATTEMPT_REASON_LENGTH],
+        run=run_digest[:RUN_DIGEST_LENGTH],
         run_started_at=rollback.approved_at,
         baseline_readings=_get_prior_readings(attempts),
-        accepted_evidence=attempts[-1].evidence.get("evidence", {}) if attempts else {},
+        accepted_evidence=latest_evidence.get("evidence", {}),
     )
 
 
 def _get_prior_readings(attempts: Iterable[Attempt]) -> Mapping[str, object] | None:
     """Return the readings from before the first attempt that may have had an effect, or None if there was none."""
-    first_effective = next((attempt for attempt in attempts if attempt.state not in NO_EFFECT_STATES), None)
-    return None if first_effective is None else first_effective.evidence.get("before", {})
+    for attempt in attempts:
+        if attempt.state not in NO_EFFECT_STATES:
+            readings: Mapping[str, object] = attempt.evidence.get("before", {})
+            return readings
+    return None

@@ -35,13 +35,14 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
         for playbook, definition, missing_roles in list_with_missing_roles(incident, kind)
         if not missing_roles
     ]
-    if kind == "forward":  # handing control back to Git first, then the simplest; a hotfix is a deliberate choice
+    if kind == "forward":
+        # Prefer playbooks that resume GitOps, then the shortest, so that a hotfix is a deliberate choice.
         available.sort(key=lambda option: (not option.definition.resumes_gitops, len(option.definition.steps)))
     else:
         available.sort(key=lambda option: preference_key(option.definition))
-    return sorted(
-        available, key=lambda option: not option.definition.fits.includes_service(incident.service.known_slugs)
-    )
+    # The sort is stable, so it only moves the playbooks for other services to the end.
+    available.sort(key=lambda option: not option.definition.fits.includes_service(incident.service.known_slugs))
+    return available
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:
@@ -57,7 +58,8 @@ def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
     """
     for playbook, definition in list_available(incident, "rollback"):
         is_default = not definition.keeps_release and definition.fits.includes_service(incident.service.known_slugs)
-        is_selected = playbook.slug == deployment.playbook if deployment.playbook else is_default
+        is_registered = playbook.slug == deployment.playbook
+        is_selected = is_registered if deployment.playbook else is_default
         if is_selected and playbook.published:
             return playbook.published
     if deployment.playbook:
@@ -75,21 +77,25 @@ def select_default(incident: Incident) -> Revision:
 
 def list_unavailable(incident: Incident, kind: str) -> list[tuple[str, str]]:
     """Return (playbook, roles) for each playbook that is unavailable because those roles are not connected."""
-    playbooks = list_with_missing_roles(incident, kind)
-    return [
-        (playbook.name, join_names([ROLES[role] for role in missing_roles], "and"))
-        for playbook, _, missing_roles in playbooks
-        if missing_roles
-    ]
+    unavailable = []
+    for playbook, _, missing_roles in list_with_missing_roles(incident, kind):
+        if missing_roles:
+            role_labels = [ROLES[role] for role in missing_roles]
+            unavailable.append((playbook.name, join_names(role_labels, "and")))
+    return unavailable
 
 
 def list_with_missing_roles(incident: Incident, kind: str) -> list[tuple[Playbook, Definition, list[str]]]:
     """Return the published playbooks of this kind, each with the connection roles that the environment lacks."""
     environment = incident.environment
     playbooks = with_definitions(get_available(incident.organisation_id).filter(kind=kind))
-    return [
-        (playbook, definition, sorted(definition.required_roles - environment.connected_roles))
-        for playbook, definition in playbooks
-        if can_run_in(definition, environment.kind)
-        and (environment.host_report.get("gitops_suspended") or not definition.resumes_gitops)
-    ]
+    candidates = []
+    for playbook, definition in playbooks:
+        if not can_run_in(definition, environment.kind):
+            continue
+        is_gitops_suspended = environment.host_report.get("gitops_suspended")
+        if definition.resumes_gitops and not is_gitops_suspended:
+            continue
+        missing_roles = sorted(definition.required_roles - environment.connected_roles)
+        candidates.append((playbook, definition, missing_roles))
+    return candidates

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -53,8 +54,10 @@ def fetch_listings(environment: Environment, parameters: Sequence[BackupParamete
     listings: list[BackupListing] = []
     for parameter in parameters:
         binding = environment.connections.filter(role=parameter.role).select_related("connection").first()
-        provider = registry.get_provider(binding.connection.provider) if binding else None
-        if binding is None or not isinstance(provider, SupportsBackups):
+        if binding is None:
+            continue
+        provider = registry.get_provider(binding.connection.provider)
+        if not isinstance(provider, SupportsBackups):
             continue
         if parameter.action not in {provider_action.name for provider_action in provider.actions}:
             continue
@@ -70,18 +73,21 @@ def fetch_listings(environment: Environment, parameters: Sequence[BackupParamete
 def list_backup_parameters(definition: Definition) -> list[BackupParameter]:
     """Return the parameters of the playbook's steps that name a backup, without duplicates."""
     names_by_placeholder = {f"{{inputs.{input_spec.name}}}": input_spec.name for input_spec in definition.inputs}
-    actions = [action for provider in registry.list_providers() for action in provider.actions]
-    backup_parameters = {
-        (action.name, parameter_spec.name)
-        for action in actions
-        for parameter_spec in action.parameters
-        if parameter_spec.is_backup
-    }
-    parameters = [
-        BackupParameter(step.role, step.action, names_by_placeholder.get(str(value), ""))
-        for step in definition.steps
-        if isinstance(step, ActionStep)
-        for name, value in step.parameters.items()
-        if (step.action, name) in backup_parameters
-    ]
+    backup_names_by_action = _map_backup_parameter_names()
+    action_steps = [step for step in definition.steps if isinstance(step, ActionStep)]
+    parameters = []
+    for step in action_steps:
+        for name, value in step.parameters.items():
+            if name in backup_names_by_action[step.action]:
+                input_name = names_by_placeholder.get(str(value), "")  # empty unless the value is exactly one input
+                parameters.append(BackupParameter(step.role, step.action, input_name))
     return list(dict.fromkeys(parameters))
+
+
+def _map_backup_parameter_names() -> defaultdict[str, set[str]]:
+    """Return the names of the parameters that identify a backup, by action name, across all providers."""
+    names_by_action: defaultdict[str, set[str]] = defaultdict(set)
+    for provider in registry.list_providers():
+        for action in provider.actions:
+            names_by_action[action.name].update(spec.name for spec in action.parameters if spec.is_backup)
+    return names_by_action

@@ -90,6 +90,7 @@ class ProposalInput:
     def read_policy(self) -> ReadPolicy:
         """The policy for the provider reads that planning needs."""
         if self.is_dry_run and self.revision.pk != self.revision.playbook.published_id:
+            # The revision is not the published one, so none of its steps counts as reviewed.
             unreviewed_steps = frozenset(step.name for step in self.definition.steps)
         else:
             unreviewed_steps = find_steps_with_custom_inputs(self.definition, self.inputs)
@@ -128,13 +129,15 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     definition, omitted = _select_steps(proposal_input, schema_verdict.migrations, reverted)
     definition, skipped_checks = skip_url_checks(definition, environment)
     proposal_input = replace(proposal_input, definition=definition)
+
     values = build_placeholder_values(proposal_input)
-    readings: list[PartReading] = []
+    readings: list[PartReading] = []  # filled by `plan_step`
     steps = [
         plan_step(environment, step, position, values, readings)
         for position, step in enumerate(definition.steps, start=1)
     ]
     add_identity_parameters(readings, (proposal_input.previous, proposal_input.target))
+
     findings = _check_providers(proposal_input, steps, readings, check_preconditions=check_preconditions)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)
@@ -145,6 +148,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
     findings += schema_verdict.findings
+
     assign_step_approvers(
         definition, steps, environment=environment, incident=proposal_input.incident, production_roles=production_roles
     )
@@ -152,8 +156,9 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
     losses = _collect_losses(definition, reverted, steps, values, schema_verdict.loss)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
-    confirm = environment.service.slug if losses or is_destructive else ""
+    confirm = environment.service.slug if losses or is_destructive else ""  # the text that approvers must type
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)
+
     document: PlanDocument = {
         **_build_header(proposal_input),
         "approvals": policy_decision.as_plan(),
@@ -169,15 +174,25 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}  # enforced by Postgres
     if is_rollback and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
-    if omitted_specs := applicable_steps.serialize_omitted([*omitted, *skipped_checks]):
-        document["left_out"] = omitted_specs
-    if stage_specs := plan_stages(environment, definition.verification, values):
+    _add_playbook_sections(document, proposal_input, [*omitted, *skipped_checks], values)
+    canonical = to_canonical_json(document)
+    return PlanDraft(canonical, policy_decision, losses, confirm, steps, findings, group_observations(readings))
+
+
+def _add_playbook_sections(
+    document: PlanDocument,
+    proposal_input: ProposalInput,
+    omitted: Sequence[applicable_steps.OmittedStep],
+    values: Mapping[str, object],
+) -> None:
+    """Add the omitted steps, the follow-up checks and the fallback playbook to the plan, each only if it has any."""
+    definition = proposal_input.definition
+    if omitted:
+        document["left_out"] = applicable_steps.serialize_omitted(omitted)
+    if stage_specs := plan_stages(proposal_input.environment, definition.verification, values):
         document["verification"] = stage_specs
     if definition.if_it_fails:
         document["if_it_fails"] = definition.if_it_fails
-    return PlanDraft(
-        to_canonical_json(document), policy_decision, losses, confirm, steps, findings, group_observations(readings)
-    )
 
 
 def _check_providers(
@@ -188,24 +203,28 @@ def _check_providers(
     check_preconditions: bool,
 ) -> list[Finding]:
     """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
-    environment, target, kind = proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind)
+    environment = proposal_input.environment
+    target = proposal_input.target
+    kind = str(proposal_input.definition.kind)
     if not proposal_input.is_dry_run:
         require_available_target(environment, target, kind, steps, proposal_input.reason)
     target_warnings = list_target_warnings(
         environment, target, proposal_input.previous, kind, proposal_input.reason, by=proposal_input.requester
     )
+
     checked_steps = steps if check_preconditions else ()
     read_policy = proposal_input.read_policy
     read_policy.authorise_readings(readings)
     with evaluate_preconditions(checked_steps, read_policy) as precondition_findings:
         observation_findings = observe_all(readings)
     _require_feasible(readings)
+
     # An unreadable message step has no finding of its own, but approvers must know that it cannot be sent.
-    observation_findings += [
-        {"level": "warning", "text": f"Step {reading.spec['position']}: {reading.skip_reason}"}
-        for reading in readings
-        if reading.skip_reason and reading.spec.get("rendered_when_sent") and not reading.findings
-    ]
+    message_readings = [reading for reading in readings if reading.spec.get("rendered_when_sent")]
+    for reading in message_readings:
+        if reading.skip_reason and not reading.findings:
+            text = f"Step {reading.spec['position']}: {reading.skip_reason}"
+            observation_findings.append({"level": "warning", "text": text})
     return [*list_runner_warnings(environment, steps), *target_warnings, *precondition_findings, *observation_findings]
 
 
@@ -240,7 +259,8 @@ def _evaluate_start_policy(
     proposal_input: ProposalInput, steps: Sequence[StepSpec], losses: Sequence[str], in_production: bool
 ) -> PolicyDecision:
     """Determine who must approve the start, by severity, playbook, scope and the plan's and incident's impacts."""
-    incident, definition = proposal_input.incident, proposal_input.definition
+    incident = proposal_input.incident
+    definition = proposal_input.definition
     situation = Situation(
         kind="rollback.start",
         severity=incident.severity,
@@ -262,7 +282,9 @@ def to_canonical_json(document: Mapping[str, object]) -> bytes:
 
 def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, object]:
     """Return all values available to a playbook's placeholders. `release` and `previous` are the live release."""
-    live, target, incident = proposal_input.previous, proposal_input.target, proposal_input.incident
+    live = proposal_input.previous
+    target = proposal_input.target
+    incident = proposal_input.incident
     values: dict[str, object] = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
@@ -352,11 +374,10 @@ def _list_unreverted(
     """List what the plan does not revert, based on the releases' changes and what the providers declare."""
     notes: list[str] = []
     if proposal_input.definition.kind == "rollback":
-        notes += [
-            _describe_kept_migration(migration)
-            for migration in schema_verdict.migrations
-            if migration.fit == Compatibility.SAFE or not schema_verdict.steps
-        ]
+        has_database_steps = bool(schema_verdict.steps)  # these may revert the migrations that are not safe
+        for migration in schema_verdict.migrations:
+            if migration.fit == Compatibility.SAFE or not has_database_steps:
+                notes.append(_describe_kept_migration(migration))
         notes += [
             f"The setting {_get_setting_name(change)} keeps its current value and is not reverted"
             for change in reverted.env_changes
@@ -373,4 +394,7 @@ def _describe_kept_migration(migration: AppliedMigration) -> str:
 
 
 def _get_setting_name(change: object) -> str:
-    return str(change.get("name") or change.get("key") or change) if isinstance(change, Mapping) else str(change)
+    """Return the name of a changed setting, which a release lists either as text or as a mapping."""
+    if isinstance(change, Mapping):
+        return str(change.get("name") or change.get("key") or change)
+    return str(change)
