@@ -20,17 +20,16 @@ def compare_plans(before: Plan | None, after: Plan) -> dict[str, object]:
             ],
             "lines": [],
         }
-    old_plan, new_plan = parse_plan(before.canonical), parse_plan(after.canonical)
-    sentences = list(_summarise_changes(old_plan, new_plan)) or [
-        {
-            "fact": "The steps are unchanged.",
-            "text": "The provider state or the environment has changed.",
-        }
-    ]
+    old_plan = parse_plan(before.canonical)
+    new_plan = parse_plan(after.canonical)
+    sentences = list(_summarise_changes(old_plan, new_plan))
+    if not sentences:
+        sentences = [{"fact": "The steps are unchanged.", "text": "The provider state or the environment has changed."}]
     return {"sentences": sentences, "lines": list(_iter_diff_lines(old_plan, new_plan))}
 
 
 def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, str]]:
+    """Yield a headline ("fact") and a detail ("text") for each difference between the plans."""
     releases: list[tuple[str, Mapping[str, object], Mapping[str, object]]] = [
         ("Target release:", old_plan["target"], new_plan["target"]),
         ("Current release:", old_plan["previous"] or {}, new_plan["previous"] or {}),
@@ -41,16 +40,20 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
                 "fact": f"{label} {new_release.get('version', 'none')}",
                 "text": f"was {old_release.get('version', 'none')}",
             }
-    old_steps, new_steps = _index_steps(old_plan), _index_steps(new_plan)
+
+    old_steps = _index_steps(old_plan)
+    new_steps = _index_steps(new_plan)
     for position in sorted({*old_steps, *new_steps}):
         yield from _describe_step_change(position, old_steps.get(position), new_steps.get(position))
+
     if old_plan["losses"] != new_plan["losses"]:
         yield {
             "fact": "Data loss changed.",
             "text": "; ".join(new_plan["losses"]) or "No data loss is expected now.",
         }
     if old_plan.get("risks") != new_plan.get("risks"):
-        yield {"fact": "Risks changed.", "text": " ".join(new_plan.get("risks", ())) or "No risks need acceptance now."}
+        risks_text = " ".join(new_plan.get("risks", ()))
+        yield {"fact": "Risks changed.", "text": risks_text or "No risks need acceptance now."}
     if get_effective_terms(old_plan["approvals"]) != get_effective_terms(new_plan["approvals"]):
         yield {"fact": "Required approvers changed.", "text": ""}
 
@@ -70,24 +73,27 @@ def _describe_step_change(
         yield {"fact": f"Step {position} added:", "text": str(new_step["name"])}
     elif new_step is None and old_step is not None:
         yield {"fact": f"Step {position} removed:", "text": str(old_step["name"])}
-    elif old_step != new_step and old_step and new_step:
-        changed_keys = [name for name in sorted({*old_step, *new_step}) if old_step.get(name) != new_step.get(name)]
+    elif old_step and new_step and old_step != new_step:
+        all_keys = sorted({*old_step, *new_step})
+        changed_keys = [key for key in all_keys if old_step.get(key) != new_step.get(key)]
+        # The baseline is the provider state that was observed during planning.
         change_text = "provider state" if changed_keys == ["baseline"] else ", ".join(changed_keys)
         yield {"fact": f"Step {position} changed:", "text": f"{new_step['name']} ({change_text})"}
 
 
 def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, object]]:
     """Yield the lines of a unified diff of the plans' JSON, numbered as in the new plan."""
-    old_lines, new_lines = (
-        json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old_plan, new_plan)
-    )
+    old_lines = json.dumps(old_plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines()
+    new_lines = json.dumps(new_plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines()
     line_number = 0
     for line in difflib.unified_diff(old_lines, new_lines, lineterm="", n=2):
         if line.startswith(("---", "+++")):
             continue
         if line.startswith("@@"):
             # Hunk header: "@@ -old_start,count +new_start,count @@".
-            line_number = int(line.split("+")[1].split(",")[0].split(" ")[0]) - 1
+            _, _old_range, new_range, _ = line.split()
+            new_start, _, _count = new_range.removeprefix("+").partition(",")
+            line_number = int(new_start) - 1
             continue
         is_removed = line.startswith("-")
         if not is_removed:

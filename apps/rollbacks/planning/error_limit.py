@@ -27,24 +27,28 @@ def add_error_rate_checks(definition: Definition, environment: Environment) -> D
     added if the external probe has never measured this environment.
     """
     changing_steps = list_changing_steps(definition, get_installed_catalogue())
-    last_change = max(
-        (index for index, step in enumerate(definition.steps) if step in changing_steps or _is_manual_change(step)),
-        default=None,
-    )
-    if last_change is None or not environment.probe_rounds.exists():
+    change_indexes = [
+        index for index, step in enumerate(definition.steps) if step in changing_steps or _is_manual_change(step)
+    ]
+    if not change_indexes or not environment.probe_rounds.exists():
         return definition
-    insert_index = last_change + 1
-    while insert_index < len(definition.steps) and isinstance(definition.steps[insert_index], CheckStep):
+
+    # Move past the checks that directly follow the last change, and remember the last URL check among them.
+    steps = list(definition.steps)
+    insert_index = change_indexes[-1] + 1
+    url_check_index = None
+    while insert_index < len(steps) and isinstance(steps[insert_index], CheckStep):
+        if _is_url_check(steps[insert_index]):
+            url_check_index = insert_index
         insert_index += 1
-    steps, check_step = list(definition.steps), _build_error_rate_check(environment)
-    url_check_indexes = [index for index in range(last_change + 1, insert_index) if _is_url_check(steps[index])]
-    if url_check_indexes:
-        steps[url_check_indexes[-1]] = _add_threshold(steps[url_check_indexes[-1]], environment)
-    else:
+
+    check_step = _build_error_rate_check(environment)
+    if url_check_index is None:
         steps.insert(insert_index, check_step)
-    return replace(
-        definition, steps=tuple(steps), verification=_add_follow_up_checks(definition, environment, check_step)
-    )
+    else:
+        steps[url_check_index] = _add_threshold(steps[url_check_index], environment)
+    follow_up_stages = _add_follow_up_checks(definition, environment, check_step)
+    return replace(definition, steps=tuple(steps), verification=follow_up_stages)
 
 
 def _is_url_check(step: Step) -> bool:
@@ -83,18 +87,17 @@ def _add_follow_up_checks(definition: Definition, environment: Environment, chec
 
 
 def _build_metric_checks(environment: Environment) -> list[CheckStep]:
-    """Build the same check for each connected provider that measures real user traffic."""
+    """Build an error rate check for each connected provider that measures real user traffic."""
     threshold = environment.error_limit_percent
     role_bindings = environment.connections.filter(role__in=METRIC_ROLES).select_related("connection")
-    parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": threshold or 0.01}
-    return [
-        CheckStep(
-            name=f"Error rate in {binding.connection.name} is below {threshold:g}%",
-            check=Check(role=binding.role, name=ERROR_RATE_CHECK, parameters=parameters),
-        )
-        for binding in role_bindings
-        if any(
-            provider_check.provider.slug == binding.connection.provider
-            for provider_check in get_installed_catalogue().get_checks(f"{binding.role}.{ERROR_RATE_CHECK}")
-        )
-    ]
+    upper_bound = threshold or 0.01  # no rate is below 0%
+    parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": upper_bound}
+    check_steps = []
+    for binding in role_bindings:
+        offers = get_installed_catalogue().get_checks(f"{binding.role}.{ERROR_RATE_CHECK}")
+        reports_error_rate = any(offer.provider.slug == binding.connection.provider for offer in offers)
+        if reports_error_rate:
+            name = f"Error rate in {binding.connection.name} is below {threshold:g}%"
+            check = Check(role=binding.role, name=ERROR_RATE_CHECK, parameters=parameters)
+            check_steps.append(CheckStep(name=name, check=check))
+    return check_steps

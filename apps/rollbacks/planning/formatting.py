@@ -52,6 +52,7 @@ def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str,
 
 
 def _build_data_loss_cell(losses: list[str]) -> dict[str, object]:
+    """Return the summary cell for data loss. Its headline is the first sentence of the most serious loss."""
     if not losses:
         return {"icon": "shield-check", "label": "Data loss", "fact": "None", "text": "no step deletes data"}
     fact, _, remainder = losses[0].partition(". ")
@@ -75,13 +76,14 @@ def _build_database_cell(plan: PlanDocument) -> dict[str, object]:
             "text": "see “Cannot be undone” below",
             "tone": "person",
         }
+
     schema_verdict = schema_compatibility.get_plan_verdict(plan)
     data_positions = [step["position"] for step in plan["steps"] if _can_write_data(step)]
     if schema_verdict and schema_verdict["fit"] == schema_compatibility.Compatibility.UNKNOWN:
         fact = "Migrations unknown; data may be changed" if data_positions else "Migrations unknown"
         return {"icon": "database", "label": "Database", "fact": fact, "text": "the target may be incompatible"}
     if schema_verdict and (schema_verdict["migrations"] or schema_verdict.get("changes")):
-        return _build_schema_cell(schema_verdict, bool(data_positions))
+        return _build_schema_cell(schema_verdict, writes_data=bool(data_positions))
     if data_positions:
         text = f"by step {data_positions[0]}, whose effects the portal cannot inspect"
         return {"icon": "database", "label": "Data", "fact": "May be changed", "text": text}
@@ -98,12 +100,15 @@ def _can_write_data(spec: StepSpec) -> bool:
         return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
     if spec["kind"] != "action" or spec["risk"] == "safe" or spec["role"] in NON_DATA_ROLES:
         return False
-    return spec["action"] in UNRESTRICTED_ACTIONS or (spec["role"] in DATA_ROLES and not spec.get("changes_release"))
+    if spec["action"] in UNRESTRICTED_ACTIONS:
+        return True
+    return spec["role"] in DATA_ROLES and not spec.get("changes_release")
 
 
 def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, object]:
     """Summarise whether the older code is compatible with the current database schema."""
-    if not schema_verdict["met"]:
+    has_unresolved_incompatibility = not schema_verdict["met"]
+    if has_unresolved_incompatibility:
         return {
             "icon": "triangle-alert",
             "label": "Database",
@@ -111,12 +116,16 @@ def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> 
             "text": "breaking change since the target; see below",
             "tone": "person",
         }
+
     count = len(schema_verdict["migrations"])
     migrations_text = "1 newer migration" if count == 1 else f"{count} newer migrations"
     is_compatible = schema_verdict["fit"] == schema_compatibility.Compatibility.SAFE
-    text = f"{migrations_text}: {'additive only' if is_compatible else 'the target requires the database step'}"
     if schema_verdict.get("changes"):
         text = "the schema has changed since the target; see below"
+    elif is_compatible:
+        text = f"{migrations_text}: additive only"
+    else:
+        text = f"{migrations_text}: the target requires the database step"
     return {
         "icon": "database",
         "label": "Database",
@@ -192,7 +201,8 @@ def _describe_check(spec: StepSpec) -> str:
 
 def _describe_url_check(check: CheckSpec) -> str:
     threshold_text = f"error rate must not exceed {check['failing_percent']:g}%" if "failing_percent" in check else ""
-    if not (url := check.get("path") or check.get("url")):
+    url = check.get("path") or check.get("url")
+    if not url:
         return f"Poll the public URL: {threshold_text}"
     expected_status = check.get("status", "a success status")
     description = f"{check.get('method', 'GET')} {url} must return {expected_status}"
@@ -202,16 +212,20 @@ def _describe_url_check(check: CheckSpec) -> str:
 def _describe_provider_check(check: CheckSpec) -> str:
     """Describe a provider check: "Error rate over 5 min, below 1%", "Health · part api"."""
     parameters = check["parameters"]
-    window_text = f" over {parameters['window_minutes']} min" if "window_minutes" in parameters else ""
+    summary = check["title"]
+    if "window_minutes" in parameters:
+        summary += f" over {parameters['window_minutes']} min"
     unit = "%" if check["unit"] == "%" else f" {check['unit']}"
     bounds = [bound for bound in ("below", "above") if parameters.get(bound) is not None]
-    summary = ", ".join([f"{check['title']}{window_text}", *(f"{bound} {parameters[bound]}{unit}" for bound in bounds)])
-    other_parameters = [
-        f"{name.replace('_', ' ')} {_format_parameter(value)}"
-        for name, value in parameters.items()
-        if name not in {"window_minutes", *bounds}
-    ]
-    return " · ".join([summary, *other_parameters])
+    for bound in bounds:
+        summary += f", {bound} {parameters[bound]}{unit}"
+
+    described_names = {"window_minutes", *bounds}
+    for name, value in parameters.items():
+        if name not in described_names:
+            label = name.replace("_", " ")
+            summary += f" · {label} {_format_parameter(value)}"
+    return summary
 
 
 def _format_parameter(value: object) -> str:
@@ -227,23 +241,18 @@ def list_exit_options(plan: PlanDocument) -> list[dict[str, str]]:
     irreversible_steps = [step for step in plan["steps"] if is_irreversible(step)]
     lines = []
     if irreversible_steps:
-        lines.append(
-            _build_exit_option(
-                "pause", f"Before step {irreversible_steps[0]['position']}", "you can cancel and undo completed steps."
-            )
-        )
-        lines += [
-            _build_exit_option("lock", f"From step {step['position']}", _describe_irreversible_step(step))
-            for step in irreversible_steps
-        ]
-        lines += [
-            _build_exit_option("lock", f"Step {step['position']}", _describe_uninterruptible(step))
-            for step in irreversible_steps
-            if _is_uninterruptible(step)
-        ]
+        first_position = irreversible_steps[0]["position"]
+        text = "you can cancel and undo completed steps."
+        lines.append(_build_exit_option("pause", f"Before step {first_position}", text))
+        for step in irreversible_steps:
+            lines.append(_build_exit_option("lock", f"From step {step['position']}", _describe_irreversible_step(step)))
+        for step in irreversible_steps:
+            if _is_uninterruptible(step):
+                lines.append(_build_exit_option("lock", f"Step {step['position']}", _describe_uninterruptible(step)))
     else:
         text = "you can cancel. The current step finishes first, and completed steps can be undone."
         lines.append(_build_exit_option("pause", "At any time", text))
+
     failure_text = "the run stops at that step and you decide how to proceed."
     lines.append(_build_exit_option("circle-x", "If a step fails", failure_text))
     for step in plan["steps"]:
@@ -273,13 +282,16 @@ def is_irreversible(spec: StepSpec) -> bool:
 
 def list_step_losses(spec: StepSpec) -> list[str]:
     """Return the losses that approvers accept for a step. A destructive preview replaces the generic text."""
-    previewed = [preview["loses"] for preview in spec.get("airlock", {}).values()]
-    generic_losses = [str(spec["lost"])] if spec.get("lost") and not previewed else []
-    return list(dict.fromkeys([*spec.get("losses", []), *previewed, *generic_losses]))
+    losses = list(spec.get("losses", []))
+    if destructive_previews := spec.get("airlock"):
+        losses += [preview["loses"] for preview in destructive_previews.values()]
+    elif generic_loss := spec.get("lost"):
+        losses.append(str(generic_loss))
+    return list(dict.fromkeys(losses))  # deduplicate, preserving order
 
 
 def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
-    """Return the display context of each destructive part's preview."""
+    """Return the display context of each destructive preview. A step stores them by part, under the key "airlock"."""
     return [
         {
             **preview,
@@ -305,9 +317,9 @@ def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
     """Return the length of the data loss window, or None unless both ends are known."""
     if not (preview["lost_from"] and preview["lost_until"]):
         return None
-    return (
-        datetime.fromisoformat(preview["lost_until"]) - datetime.fromisoformat(preview["lost_from"])
-    ).total_seconds()
+    lost_until = datetime.fromisoformat(preview["lost_until"])
+    lost_from = datetime.fromisoformat(preview["lost_from"])
+    return (lost_until - lost_from).total_seconds()
 
 
 def _describe_irreversible_step(spec: StepSpec) -> str:

@@ -13,9 +13,14 @@ from rollback_portal.sdk.contract import Risk
 
 def sort_plan_losses(losses: Iterable[str], steps: Sequence[StepSpec], schema_loss: str) -> list[str]:
     """Order a plan's losses: those of destructive steps and the schema first, those of caches and branches last."""
-    minor = {loss for step in steps if step.get("role") in NO_USER_DATA_ROLES for loss in step.get("losses", [])}
-    severe = {loss for step in steps if _destroys_user_data(step) for loss in list_step_losses(step)}
-    return _sort_losses(losses, {*severe, schema_loss}, minor)
+    severe = {schema_loss}
+    minor: set[str] = set()
+    for step in steps:
+        if step.get("role") in NO_USER_DATA_ROLES:
+            minor.update(step.get("losses", []))
+        if _destroys_user_data(step):
+            severe.update(list_step_losses(step))
+    return _sort_losses(losses, severe, minor)
 
 
 def sort_playbook_losses(losses: Iterable[str], definition: Definition, schema_loss: str) -> list[str]:

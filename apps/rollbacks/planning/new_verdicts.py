@@ -17,19 +17,21 @@ CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
 
 
 def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
-    """Map the ID of each such run to a sentence that names no release or environment.
+    """Return a message, by run ID, for each run whose target release was found faulty after planning.
 
-    A plan that gives a reason for its target is exempt, because approvers already see a verdict.
+    The messages name no release or environment.
     """
-    runs = [run for run in runs if run.target_id != run.previous_id]
+    runs = [run for run in runs if run.target_id != run.previous_id]  # only runs that switch to another deployment
     verdicts_by_release = get_release_verdicts(run.target.release_id for run in runs)
     descriptions = {
         run.pk: f"The target release of {run.reference} was named as the cause of an incident after planning."
         for run in _filter_new_causes(runs)
     }
+
     for run in runs:
         verdicts = verdicts_by_release.get(run.target.release_id, []) if run.target.release_id else []
         kinds = {verdict.kind for verdict in verdicts if _applies(verdict, run)}
+        # A plan that gives a reason for its target ("chosen_because") is exempt: its approvers already see a verdict.
         if kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
@@ -50,6 +52,7 @@ def _filter_new_causes(runs: Sequence[Rollback]) -> list[Rollback]:
 
 
 def _is_cause_new(run: Rollback) -> bool:
+    """Return True if the plan's findings gave the target a status other than being an incident's cause."""
     if run.target.has_same_release(run.previous):  # the cause is the configuration that the run replaces
         return False
     codes = {finding.get("code", "") for finding in run.plan.findings}
@@ -58,10 +61,11 @@ def _is_cause_new(run: Rollback) -> bool:
 
 
 def _applies(verdict: Verdict, run: Rollback) -> bool:
-    """A rollback by another member of the run's group does not count, because both plans were approved together."""
+    """Return True if the verdict counts against the run's target."""
     if not verdict.applies_to(run.environment_id):
         return False
     if verdict.kind == KNOWN_BAD or run.group_id is None:
         return True
+    # A rollback by another member of the run's group does not count, because both plans were approved together.
     started_members = Rollback.objects.filter(group=run.group_id, first_call_at__isnull=False)
     return not started_members.filter(target=verdict.deployment.rolled_back_to_id).exists()

@@ -41,7 +41,8 @@ def evaluate_preconditions(steps: Sequence[StepSpec], policy: ReadPolicy) -> Ite
     The yielded list receives their findings when the block ends. Raises `InvalidInputError` for one that would end the
     run. A check that has no result in time is abandoned and reported as unknown.
     """
-    specs, deadline = list_preconditions(steps), time.monotonic() + TIMEOUT_SECONDS
+    specs = list_preconditions(steps)
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     findings: list[Finding] = []
     pool = ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="preconditions")
     try:
@@ -54,13 +55,15 @@ def evaluate_preconditions(steps: Sequence[StepSpec], policy: ReadPolicy) -> Ite
 
 
 def list_preconditions(steps: Sequence[StepSpec]) -> list[StepSpec]:
-    """Return the read-only checks that only other checks and messages precede. A plan without changes has none."""
+    """Return the checks that precede the plan's first change, ignoring messages. A plan without changes has none."""
     checks: list[StepSpec] = []
     for spec in steps:
+        is_message = spec["kind"] == "action" and spec["role"] in MESSAGE_ROLES
         if spec["kind"] == "check":
             checks.append(spec)
-        elif spec["kind"] != "action" or spec["role"] not in MESSAGE_ROLES:
-            return [check for check in checks if not check["check"].get("counts")]  # these need a baseline
+        elif not is_message:
+            # Row count checks need a baseline, so they cannot be evaluated in advance.
+            return [check_step for check_step in checks if not check_step["check"].get("counts")]
     return []
 
 
@@ -97,7 +100,9 @@ def _run_url_check(environment: Environment, check: CheckSpec) -> CheckResult:
     """Request the URL once. A server error is inconclusive, because a failing service often fails intermittently."""
     url_result = run_check(environment, check)
     is_transient = url_result.status is None or url_result.status >= 500 or url_result.status in NON_DEFINITIVE_STATUSES
-    return CheckResult(None if is_transient and not url_result.ok else url_result.ok, url_result.message)
+    if is_transient and not url_result.ok:
+        return CheckResult(passed=None, message=url_result.message)
+    return CheckResult(passed=url_result.ok, message=url_result.message)
 
 
 def _run_in_thread(check: Check) -> CheckResult:
@@ -113,7 +118,8 @@ def _get_result(future: Future[CheckResult]) -> CheckResult:
 
 def _build_finding(spec: StepSpec, check_result: CheckResult) -> Finding:
     """Return the finding for the approvers, or raise `InvalidInputError` if the failure would end the run."""
-    step_label, message = f"Step {spec['position']} ({spec['name']})", as_sentence(check_result.message)
+    step_label = f"Step {spec['position']} ({spec['name']})"
+    message = as_sentence(check_result.message)
     if check_result.passed:
         return {"level": "ok", "text": f"{step_label} currently passes: {message}"}
     if check_result.passed is None:

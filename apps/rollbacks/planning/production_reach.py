@@ -48,18 +48,22 @@ def reject_drill_playbook(definition: Definition, environment: Environment) -> N
 
 def explain_production_impact(environment: Environment, steps: Iterable[StepSpec]) -> list[str]:
     """Explain which planned steps change production although their environment is not a production one."""
+    if is_production(environment.kind):
+        return []
+
     positions_by_resource: dict[str, list[int]] = {}
-    production_uses = {} if is_production(environment.kind) else get_roles_reaching_production(environment)
-    for role, production_use in production_uses.items():
+    for role, production_use in get_roles_reaching_production(environment).items():
         changing_positions = [step["position"] for step in steps if has_changing_step([step], frozenset({role}))]
-        verb = "previously used" if production_use.is_past else "used"
+        usage = "previously used" if production_use.is_past else "used"
         credential = f" with the {production_use.shared_credential}" if production_use.shared_credential else ""
-        resource = f"resources{credential} {verb} by {production_use.environment}"
+        resource = f"resources{credential} {usage} by {production_use.environment}"
         positions_by_resource.setdefault(resource, []).extend(changing_positions)
+
     warnings = []
     for resource, positions in positions_by_resource.items():
         if positions:
-            noun, verb = ("Step", "changes") if len(positions) == 1 else ("Steps", "change")
+            noun = "Step" if len(positions) == 1 else "Steps"
+            verb = "changes" if len(positions) == 1 else "change"
             numbers = join_names(sorted(map(str, positions)), "and")
             warnings.append(
                 f"{noun} {numbers} in {environment} {verb} {resource}, so this counts as a production change."
@@ -74,19 +78,23 @@ def would_change(definition: Definition, catalogue: Catalogue, roles: frozenset[
 
 def list_changing_steps(definition: Definition, catalogue: Catalogue) -> list[ActionStep]:
     """Return the playbook's steps that can change a live system in any environment."""
-    return [
-        step
-        for step in definition.steps
-        if isinstance(step, ActionStep)
-        and any(
-            _is_changing_action(step.role, offer.provider, offer.action.name, offer.action.risk)
-            for offer in catalogue.get_actions(step.use)
-        )
-    ]
+    changing_steps = []
+    for step in definition.steps:
+        if not isinstance(step, ActionStep):
+            continue
+        offers = catalogue.get_actions(step.use)  # one for each provider that implements the action
+        if any(
+            _is_changing_action(step.role, offer.provider, offer.action.name, offer.action.risk) for offer in offers
+        ):
+            changing_steps.append(step)
+    return changing_steps
 
 
 def _is_changing_action(role: str, provider: str, action: str, risk: str) -> bool:
-    """A safe action only copies or prepares, except for flag switches, which change what customers see."""
+    """Return True if the action changes a live system.
+
+    A safe action only copies or prepares, except for flag switches, which change what customers see.
+    """
     if role in NOTIFICATION_ROLES and provider != GENERIC_HTTP_PROVIDER:
         return False
     return risk != Risk.SAFE or role == "flags" or action in FLAG_ACTIONS

@@ -99,7 +99,8 @@ def _read_part(reading: PartReading) -> None:
     try:
         if action.risk is Risk.DESTRUCTIVE and not reading.skips_preview:
             _add_destructive_preview(reading)
-        observation = _resolve_parameters(reading) or _observe(reading)
+        failed_observation = _resolve_parameters(reading)
+        observation = failed_observation or _observe(reading)
     finally:
         connections.close_all()
     reading.observation = observation
@@ -107,13 +108,17 @@ def _read_part(reading: PartReading) -> None:
 
 
 def _resolve_parameters(reading: PartReading) -> Observation | None:
-    """Add the parameters that the provider resolves to the step. Return an unreadable observation on failure."""
+    """Add the parameters, notes, losses and risks that the provider resolves to the reading and its step.
+
+    Returns an unreadable observation if the provider call fails, and otherwise None.
+    """
     if reading.skip_reason:
         return None
     try:
         resolved = reading.provider.resolve_parameters(reading.access, reading.call)
     except ProviderError as error:
         return Observation(ObservedState.UNREADABLE, str(error), cause=error.cause)
+
     position = reading.spec["position"]
     reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in resolved.notes]
     reading.blockers = (*reading.blockers, *resolved.refusals)
@@ -122,7 +127,8 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
     if resolved.risks:
         reading.spec.setdefault("risks", []).extend(resolved.risks)
     if resolved.parameters:
-        reading.spec["parameters"] = parameters = {**reading.call.parameters, **resolved.parameters}
+        parameters = {**reading.call.parameters, **resolved.parameters}
+        reading.spec["parameters"] = parameters
         reading.call = replace(reading.call, parameters=parameters)
     return None
 
@@ -137,18 +143,23 @@ def _add_destructive_preview(reading: PartReading) -> None:
     review = review_destructive_call(reading.provider, reading.access, reading.call)
     reading.blockers = review.blockers
     if review.preview:
-        reading.spec["airlock"][reading.call.part] = serialize_preview(review.preview)
+        previews_by_part = reading.spec["airlock"]
+        previews_by_part[reading.call.part] = serialize_preview(review.preview)
 
 
 def _store_observation(reading: PartReading, action: Action, observation: Observation) -> None:
     """Write the observed baseline and the compensating call into the step's plan entry."""
-    spec, part = reading.spec, reading.call.part
+    spec = reading.spec
+    part = reading.call.part
     if observation.state is ObservedState.UNREADABLE:
-        if action.idempotency_class is not IdempotencyClass.UNREPEATABLE or action.serves_traffic:
+        should_be_readable = action.idempotency_class is not IdempotencyClass.UNREPEATABLE or action.serves_traffic
+        if should_be_readable:
             reading.findings.append({"level": "warning", "text": f"Step {spec['position']}: {observation.summary}"})
         return
     if spec.get("turns_off"):
-        return  # the run itself sets this state, and turning it on again is no undo
+        # The step turns off a toggle that the run itself turns on, so it needs neither a baseline nor an undo.
+        return
+
     spec["baseline"][part] = dict(observation.identity)
     if observation.state is ObservedState.DESIRED:
         reading.findings.append(

@@ -31,12 +31,13 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
                 code="public_url_required",
                 field="playbook",
             )
-    stages = tuple(
-        replace(stage, checks=tuple(check for check in stage.checks if not _needs_public_url(check)))
-        for stage in definition.verification
-    )
+
+    stages = []
+    for stage in definition.verification:
+        runnable_checks = tuple(check for check in stage.checks if not _needs_public_url(check))
+        stages.append(replace(stage, checks=runnable_checks))
     omitted = [OmittedStep(check.name, reason) for check in skipped]
-    return StepSelection(replace(definition, steps=steps, verification=stages), omitted)
+    return StepSelection(replace(definition, steps=steps, verification=tuple(stages)), omitted)
 
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
@@ -51,4 +52,7 @@ def _needs_public_url(step: Step) -> bool:
     if not isinstance(step, CheckStep):
         return False
     check = step.check
-    return not (check.use or check.url) or "environment.url" in iter_nested_names([check.url, check.parameters])
+    if not check.use and not check.url:  # without a provider or a URL of its own, it requests the public URL
+        return True
+    placeholder_names = iter_nested_names([check.url, check.parameters])
+    return "environment.url" in placeholder_names

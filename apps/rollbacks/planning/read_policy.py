@@ -51,11 +51,12 @@ class ReadPolicy:
         if not is_unreviewed and not provider.list_queries(call):
             return ""
         connection = self._get_connection(spec)
-        if is_unreviewed and (reason := self._get_denial_reason(connection)):
-            return reason
+        denial_reason = self._get_denial_reason(connection) if is_unreviewed else ""
         restricts_queries = is_unreviewed or not self.is_dry_run
-        if restricts_queries and (reason := self._get_query_denial_reason(provider, call)):
-            return reason
+        if restricts_queries and not denial_reason:
+            denial_reason = self._get_query_denial_reason(provider, call)
+        if denial_reason:
+            return denial_reason
         record_check_request(connection, by=self.requester, title=provider.get_check(call.action).title, call=call)
         return ""
 
@@ -70,11 +71,13 @@ class ReadPolicy:
                 self._authorise_directed_read(reading)
 
     def _authorise_custom_read(self, reading: PartReading) -> str:
+        """Return why the custom read may not run. If it may, record it in the audit log and return ""."""
         connection = self._get_connection(reading.spec)
         if reason := self._get_denial_reason(connection):
             return reason
-        if self.is_dry_run and (reason := self._get_query_denial_reason(reading.provider, reading.call)):
-            return reason
+        query_denial_reason = self._get_query_denial_reason(reading.provider, reading.call) if self.is_dry_run else ""
+        if query_denial_reason:
+            return query_denial_reason
         title = f"Read the state for “{reading.spec['name']}”"
         record_check_request(connection, by=self.requester, title=title, call=reading.call)
         return ""
@@ -99,9 +102,12 @@ class ReadPolicy:
 def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, object]) -> frozenset[str]:
     """Return the names of the steps that use an input whose value the playbook does not define."""
     placeholders = {f"inputs.{spec.name}" for spec in definition.inputs if _is_custom(spec, inputs.get(spec.name))}
-    return frozenset(
-        step.name for step in definition.steps if not placeholders.isdisjoint(iter_nested_names(asdict(step)))
-    )
+    step_names = set()
+    for step in definition.steps:
+        used_placeholders = iter_nested_names(asdict(step))
+        if any(name in placeholders for name in used_placeholders):
+            step_names.add(step.name)
+    return frozenset(step_names)
 
 
 def _is_custom(spec: Input, value: object) -> bool:

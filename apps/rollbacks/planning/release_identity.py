@@ -19,9 +19,11 @@ def add_identity_parameters(readings: Iterable[PartReading], deployments: Iterab
         if deployment is None or reading.spec["role"] != "hosting":
             continue
         declared = {parameter.name for parameter in reading.provider.action(reading.call.action).parameters}
-        identity = {
-            name: value for name in IDENTITY_PARAMETERS if name in declared and (value := getattr(deployment, name))
-        }
+        identity = {}
+        for name in IDENTITY_PARAMETERS:
+            if name in declared and getattr(deployment, name):
+                identity[name] = getattr(deployment, name)
         if identity:
-            reading.spec["parameters"] = parameters = {**reading.call.parameters, **identity}
+            parameters = {**reading.call.parameters, **identity}
+            reading.spec["parameters"] = parameters
             reading.call = replace(reading.call, parameters=parameters)

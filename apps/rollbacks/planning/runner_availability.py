@@ -33,21 +33,24 @@ class UnavailableRunner:
 
 def list_unavailable_runners(steps: Sequence[StepSpec]) -> list[UnavailableRunner]:
     """Return the runners of these steps that are not online now. One query, or none if no step has a runner."""
-    return [
-        UnavailableRunner(runner, [spec["position"] for spec in steps if spec.get("runner") == str(runner.pk)])
-        for runner in _load_runners(steps)
-        if runner.state != RunnerState.ONLINE
-    ]
+    unavailable_runners = []
+    for runner in _load_runners(steps):
+        if runner.state != RunnerState.ONLINE:
+            positions = [spec["position"] for spec in steps if spec.get("runner") == str(runner.pk)]
+            unavailable_runners.append(UnavailableRunner(runner, positions))
+    return unavailable_runners
 
 
 def list_runner_warnings(environment: Environment, steps: Sequence[StepSpec]) -> list[Finding]:
-    """Return findings about unavailable runners and those that the environment may not use. They are stored."""
+    """Return the plan's findings about unavailable runners, and about those that the environment may not use."""
     warnings = [
         f"{entry.steps_label}: runner “{entry.runner}” was {entry.state_label} when this plan was created."
         for entry in list_unavailable_runners(steps)
     ]
-    warnings += [get_denial(runner, environment.to_ref()) for runner in _load_runners(steps)]
-    return [{"level": "warning", "text": text, "code": FINDING_CODE} for text in warnings if text]
+    for runner in _load_runners(steps):
+        if denial := get_denial(runner, environment.to_ref()):
+            warnings.append(denial)
+    return [{"level": "warning", "text": text, "code": FINDING_CODE} for text in warnings]
 
 
 def _load_runners(steps: Sequence[StepSpec]) -> list[Runner]:

@@ -24,7 +24,8 @@ def describe_changes(changes: Sequence[AssessedChange]) -> str:
     sentences = [assessed.change.message for assessed in changes[:MAX_LISTED_NAMES]]
     remaining_count = len(changes) - len(sentences)
     if remaining_count:
-        sentences.append(f"{remaining_count} more change{'' if remaining_count == 1 else 's'} may break it.")
+        noun = "change" if remaining_count == 1 else "changes"
+        sentences.append(f"{remaining_count} more {noun} may break it.")
     return " ".join(sentences)
 
 
@@ -56,9 +57,11 @@ def list_read_findings(evidence: CatalogueEvidence) -> list[Finding]:
     if evidence.read_at is None:
         return []
     read_at = evidence.read_at.astimezone(UTC)
-    level, text = "ok", f"The database schema was last read on {read_at:%-d %b %Y at %H:%M} UTC."
+    level = "ok"
+    text = f"The database schema was last read on {read_at:%-d %b %Y at %H:%M} UTC."
     if evidence.failing_database:
-        level, text = "warning", f"{text} The latest attempt failed, so later changes are not known."
+        level = "warning"
+        text += " The latest attempt failed, so later changes are not known."
     return [{"level": level, "code": READ_FINDING_CODE, "text": text, "read_at": read_at.isoformat()}]
 
 
