@@ -48,42 +48,55 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     url = reverse("rollbacks:detail", args=[rollback.pk])
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         return _get_start_approval_prompt(rollback, person, url)
-    if rollback.state in ACTIVE_STATES and (approval_step := _get_step_approval_prompt(rollback, person)):
-        return approval_step
-    if rollback.state == RollbackState.NEEDS_OPERATOR and (failure := load_summary(rollback)):
-        action = f"Review step {failure.step.position}"
-        return NextStep("Action needed", failure.brief, "needs_operator", "rollback", url, action)
     if rollback.state in ACTIVE_STATES:
-        text = f"In progress: {rollback.title}."
-        return NextStep(rollback.get_state_display(), text, rollback.state, "rollback", url, "View rollback")
+        return _get_active_run_prompt(rollback, person, url)
+
     was_cancelled_after_approval = rollback.state == RollbackState.CANCELLED and rollback.approved_at is not None
-    if (rollback.state == RollbackState.FAILED or was_cancelled_after_approval) and not incident.resolved_at:
+    has_ended_early = rollback.state == RollbackState.FAILED or was_cancelled_after_approval
+    if has_ended_early and not incident.resolved_at:
         return _get_failure_prompt(rollback, person, url)
+
     failed_stage = rollback.stages.filter(state=StageState.FAILED).last()
     if failed_stage is None or failed_stage.ended_before(incident.resolved_at):
         return None
     return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "View checks")
 
 
+def _get_active_run_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
+    """Prompt for the approval or operator decision that the run needs. Otherwise report that it is in progress."""
+    if approval_prompt := _get_step_approval_prompt(rollback, person):
+        return approval_prompt
+    failure = load_summary(rollback) if rollback.state == RollbackState.NEEDS_OPERATOR else None
+    if failure:
+        action = f"Review step {failure.step.position}"
+        return NextStep("Action needed", failure.brief, "needs_operator", "rollback", url, action)
+    text = f"In progress: {rollback.title}."
+    return NextStep(rollback.get_state_display(), text, rollback.state, "rollback", url, "View rollback")
+
+
 def _get_group_next_step(incident: Incident, group_id: UUID, person: Person | None) -> NextStep | None:
+    """Return the first step approval that a member's run awaits, or else the next step of the group as a whole."""
     progress = load_progress(group_id, incident.viewer_visibility)
     waiting_runs = (member.run for member in progress.members if member.step_awaiting_approval)
-    step_approvals = filter(None, (_get_step_approval_prompt(run, person) for run in waiting_runs))
-    return next(step_approvals, None) or incident_summary.get_next_step(progress, person)
+    for run in waiting_runs:
+        if approval_prompt := _get_step_approval_prompt(run, person):
+            return approval_prompt
+    return incident_summary.get_next_step(progress, person)
 
 
 def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> NextStep | None:
     """Link to an open step approval request, preferring one that `person` may vote on."""
-    approval_requests = list(
-        get_open_requests(rollback.steps.values_list("pk", flat=True)).prefetch_related("slots", "votes")
-    )
+    step_ids = rollback.steps.values_list("pk", flat=True)
+    approval_requests = list(get_open_requests(step_ids).prefetch_related("slots", "votes"))
     if not approval_requests:
         return None
     now = timezone.now()
-    votable_request = next(
-        (candidate for candidate in approval_requests if person and permissions.may_vote(person, candidate, now=now)),
-        None,
-    )
+    votable_request = None
+    for candidate in approval_requests:
+        if person and permissions.may_vote(person, candidate, now=now):
+            votable_request = candidate
+            break
+
     approval_request = votable_request or approval_requests[0]
     approver_phrase = "you" if votable_request else permissions.format_needed_roles(approval_request)
     return NextStep(
@@ -98,7 +111,7 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
 
 
 def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
-    """Suggest the same playbook again, or the fallback if that is called for. Otherwise link to the run."""
+    """Return the next step after a failed or cancelled run: propose its fallback, propose it again, or view it."""
     action = "View run"
     if person and may_propose(person, rollback.environment):
         plan = load_plan(rollback)
@@ -109,7 +122,8 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
             url, action = reproposal.url, "Propose again"
     failure = load_summary(rollback)
     title = "Rollback failed" if rollback.state == RollbackState.FAILED else "Rollback cancelled"
-    return NextStep(title, failure.brief if failure else rollback.reason, rollback.state, "rollback", url, action)
+    text = failure.brief if failure else rollback.reason
+    return NextStep(title, text, rollback.state, "rollback", url, action)
 
 
 def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
@@ -124,22 +138,22 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
             "awaiting_approval",
             "rollback",
             url,
-            "Review and start",
-            "undo-2",
+            action="Review and start",
+            icon="undo-2",
             until=until,
         )
-    approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
-    summary = (
-        f"{approval_count} of {len(approval_request.slots.all())} approvals. Requested by "
-        f"{approval_request.requester.name}."
-    )
-    summary += " The request is overdue but can still be approved." if approval_request.is_overdue else ""
+
+    approvals = [vote for vote in approval_request.votes.all() if vote.decision == "approve"]
+    required_count = len(approval_request.slots.all())
+    summary = f"{len(approvals)} of {required_count} approvals. Requested by {approval_request.requester.name}."
+    if approval_request.is_overdue:
+        summary += " The request is overdue but can still be approved."
+
     short_title = build_run_title(rollback, load_plan(rollback)).short
-    permission = permissions.may_vote(person, approval_request, now=timezone.now()) if person else None
     prompt = NextStep(
         "Waiting for approval", summary, rollback.state, "rollback", url, f"View {short_title}", until=until
     )
-    if permission:
+    if person and permissions.may_vote(person, approval_request, now=timezone.now()):
         return replace(prompt, title="Waiting for your approval", action=f"Review {short_title}", icon="undo-2")
     return prompt
 
@@ -147,29 +161,34 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
 def get_forecast(incident: Incident) -> RecoveryForecast | None:
     """Forecast when the latest rollback will have restored the service."""
     rollback = _get_latest_run(incident, related="revision")
-    if rollback and rollback.group_id:
-        return incident_summary.get_forecast(load_progress(rollback.group_id, incident.viewer_visibility))
-    if rollback is None or rollback.state in FINAL_STATES - {RollbackState.SUCCEEDED}:
+    if rollback is None:
         return None
+    if rollback.group_id:
+        return incident_summary.get_forecast(load_progress(rollback.group_id, incident.viewer_visibility))
+    if rollback.state in FINAL_STATES and rollback.state != RollbackState.SUCCEEDED:
+        return None
+
     steps = list(rollback.steps.all())
     freeze_switch = FreezeSwitch.objects.get(environment_id=rollback.environment_id)
     frozen = freeze_switch.frozen or bool(list_frozen_steps(rollback, steps, freeze_switch))
     blocker = describe_blocker(steps, frozen=frozen, worker_count=count_live_workers())
     recovery_at = estimate_recovery_at(rollback, steps, timezone.now(), blocker=blocker)
+
     if rollback.approved_at:
-        marks = ({"at": rollback.approved_at, "label": "approved"},)
+        timeline_mark = {"at": rollback.approved_at, "label": "approved"}
     else:
-        marks = ({"at": rollback.proposed_at, "label": "requested"},)
-    sentence = ""
+        timeline_mark = {"at": rollback.proposed_at, "label": "requested"}
+    duration_note = ""
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        sentence = (
-            f"Estimated duration if approved now: {max(1, round(estimate_duration(steps).total_seconds() / 60))} min."
-        )
-    return RecoveryForecast(recovery_at, get_recovery_target_at(rollback), marks, sentence)
+        seconds = estimate_duration(steps).total_seconds()
+        minutes = max(1, round(seconds / 60))
+        duration_note = f"Estimated duration if approved now: {minutes} min."
+    return RecoveryForecast(recovery_at, get_recovery_target_at(rollback), (timeline_mark,), duration_note)
 
 
 def _get_latest_run(incident: Incident, *, related: str) -> Rollback | None:
     """Return the latest visible run, preferring an unfinished one. A roll-forward counts only while unfinished."""
     is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
     runs = scope.get_runs(incident).filter(Q(kind="rollback") | is_unfinished).select_related("environment", related)
-    return runs.order_by(Case(When(is_unfinished, then=0), default=1), "-proposed_at").first()
+    unfinished_first = Case(When(is_unfinished, then=0), default=1)
+    return runs.order_by(unfinished_first, "-proposed_at").first()

@@ -72,12 +72,13 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
     findings += [_describe_attempts(group, rollback) for group in group_attempts(attempts)]
     if step.kind == "action" and not attempts:
         findings.append(Finding("none", "No request has been sent for this step."))
-    if step.message and not step.cause and not any(attempt.message in step.message for attempt in attempts):
-        findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
-    findings += [
-        Finding(verification_line["state"], f"{verification_line['fact']} {verification_line['text']}".strip())
-        for verification_line in list_readings(step, rollback)
-    ]
+    if step.message and not step.cause:
+        repeats_attempt_message = any(attempt.message in step.message for attempt in attempts)
+        if not repeats_attempt_message:
+            findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
+    for reading in list_readings(step, rollback):
+        text = f"{reading['fact']} {reading['text']}".strip()
+        findings.append(Finding(reading["state"], text))
     return findings
 
 
@@ -89,18 +90,15 @@ def capture_evidence(rollback: Rollback, step: Step) -> list[str]:
 
 def list_stored_readings(rollback: Rollback, step: Step) -> list[Reading]:
     """Return the latest readings that the run itself took, oldest first. Makes no provider calls."""
-    readings = [
-        _build_reading(
-            datetime.fromisoformat(observation["at"]),
-            ObservedState(observation["seen"]),
-            observation["summary"],
-            attempt.part,
-            rollback,
-        )
-        for attempt in step.attempts.all()
-        for observation in attempt.evidence.get("looks", [])
-    ]
-    return collapse_readings(sorted(readings, key=lambda reading: reading.at))[-MAX_READINGS:]
+    readings = []
+    for attempt in step.attempts.all():
+        observations = attempt.evidence.get("looks", [])
+        for observation in observations:
+            observed_at = datetime.fromisoformat(observation["at"])
+            state = ObservedState(observation["seen"])
+            readings.append(_build_reading(observed_at, state, observation["summary"], attempt.part, rollback))
+    readings.sort(key=lambda reading: reading.at)
+    return collapse_readings(readings)[-MAX_READINGS:]
 
 
 def collapse_readings(readings: Sequence[Reading]) -> list[Reading]:
@@ -122,23 +120,21 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
         return [_build_unreadable_reading(f"The {get_executor_name(planned_step.spec)} connection no longer exists.")]
     except (DecryptionError, EncryptionKeysError) as error:
         return [_build_unreadable_reading(str(error))]
+
     if step.kind == "check":
-        since = get_last_change_at(planned_steps, rollback.steps.all())
-        fetch = partial(run_provider_check, planned_step, access, step.baseline, since)
+        last_change_at = get_last_change_at(planned_steps, rollback.steps.all())
+        fetch = partial(run_provider_check, planned_step, access, step.baseline, last_change_at)
         to_reading = partial(_convert_check_result, rollback)
         return _fetch_with_timeout([(fetch, to_reading)], get_executor_name(planned_step.spec))
-    jobs = [
-        (
-            partial(
-                planned_step.provider.observe,
-                access,
-                planned_step.build_call(part),
-                _build_read_context(rollback, planned_step, part, step),
-            ),
-            partial(_convert_observation, rollback, part),
-        )
-        for part in planned_step.parts
-    ]
+
+    jobs = []
+    for part in planned_step.parts:  # an action makes one provider call for each of its parts
+        provider = planned_step.provider
+        call = planned_step.build_call(part)
+        context = _build_read_context(rollback, planned_step, part, step)
+        observe = partial(provider.observe, access, call, context)
+        convert_observation = partial(_convert_observation, rollback, part)
+        jobs.append((observe, convert_observation))
     return _fetch_with_timeout(jobs, get_executor_name(planned_step.spec))
 
 
@@ -160,8 +156,10 @@ def _fetch_with_timeout(
     deadline = timezone.now().timestamp() + READING_TIMEOUT_SECONDS
     readings = []
     for future, to_reading in futures:
+        remaining_seconds = max(0.0, deadline - timezone.now().timestamp())
         try:
-            readings.append(to_reading(future.result(max(0.0, deadline - timezone.now().timestamp()))))
+            result = future.result(timeout=remaining_seconds)
+            readings.append(to_reading(result))
         except FutureTimeoutError:
             readings.append(
                 _build_unreadable_reading(f"{source_name} did not respond within {READING_TIMEOUT_SECONDS:.0f}s.")
@@ -171,7 +169,8 @@ def _fetch_with_timeout(
 
 
 def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> AttemptContext:
-    attempts = [attempt for attempt in step.attempts.all() if (attempt.kind, attempt.part) == ("apply", part)]
+    """Return the context for observing the effect of one part of a step, within the reading timeout."""
+    attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply" and attempt.part == part]
     context = build_attempt_context(rollback, planned_step, part, "apply", "look", earlier_attempts=attempts)
     return replace(context, deadline_seconds=READING_TIMEOUT_SECONDS)
 
@@ -185,9 +184,12 @@ def _read_url_check(rollback: Rollback, planned_step: PlannedStep) -> Reading:
 def _build_reading(
     observed_at: datetime, state: ObservedState, summary: str, part: str, rollback: Rollback, *, is_live: bool = False
 ) -> Reading:
+    """Build a reading from a provider's observation. Its text names the part of the step that was observed."""
     mark, meaning = OBSERVATION_LABELS[state]
     text = format_with_versions(summary, rollback)
-    return Reading(observed_at, f"{part}: {text}" if part and part not in text else text, mark, meaning, is_live)
+    if part and part not in text:
+        text = f"{part}: {text}"
+    return Reading(observed_at, text, mark, meaning, is_live)
 
 
 def _build_unreadable_reading(text: str) -> Reading:
@@ -196,6 +198,7 @@ def _build_unreadable_reading(text: str) -> Reading:
 
 def _describe_earlier_steps(rollback: Rollback, step: Step) -> list[Finding]:
     """Group the earlier steps by how they ended. Only those that the run itself confirmed count as verified."""
+    # An adopted step is one that operators marked as done.
     adoptions = Event.objects.filter(
         organisation_id=rollback.organisation_id,
         subject_kind="rollback",
@@ -203,11 +206,16 @@ def _describe_earlier_steps(rollback: Rollback, step: Step) -> list[Finding]:
         kind=events.ADOPTED.name,
     )
     adopted_positions = set(adoptions.values_list("details__position", flat=True))
-    positions: dict[Finding, list[int]] = {}
+
+    positions_by_outcome: dict[Finding, list[int]] = {}
     for earlier_step in rollback.steps.filter(position__lt=step.position):
-        if outcome := _get_outcome(earlier_step, is_adopted=earlier_step.position in adopted_positions):
-            positions.setdefault(outcome, []).append(earlier_step.position)
-    return [Finding(outcome.mark, f"{outcome.text}: {format_steps(group)}.") for outcome, group in positions.items()]
+        outcome = _get_outcome(earlier_step, is_adopted=earlier_step.position in adopted_positions)
+        if outcome:
+            positions_by_outcome.setdefault(outcome, []).append(earlier_step.position)
+    return [
+        Finding(outcome.mark, f"{outcome.text}: {format_steps(positions)}.")
+        for outcome, positions in positions_by_outcome.items()
+    ]
 
 
 def _get_outcome(step: Step, *, is_adopted: bool) -> Finding | None:
@@ -218,8 +226,10 @@ def _get_outcome(step: Step, *, is_adopted: bool) -> Finding | None:
         return Finding("unknown", "Undo requested, not verified")
     if step.state == StepState.SKIPPED:
         return Finding("none", "Skipped")
+    if step.state == StepState.FAILED:
+        return Finding("failed", "Failed")
     if step.state != StepState.SUCCEEDED:
-        return Finding("failed", "Failed") if step.state == StepState.FAILED else None
+        return None
     if is_adopted or step.kind == "human":
         return Finding("unknown", "Marked as done, not verified")
     return Finding("passed", "Approved" if step.kind == "gate" else "Completed and verified")

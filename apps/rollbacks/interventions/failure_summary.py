@@ -137,15 +137,17 @@ class FailureSummary:
     @property
     def lines(self) -> list[str]:
         """The summary as plain text."""
-        sentences = (self.headline, self.cancellation, self.error, self.advice)
-        return [*filter(None, sentences), *(f"{row.label}: {row.text}" for row in self.rows)]
+        sentences = [text for text in (self.headline, self.cancellation, self.error, self.advice) if text]
+        row_lines = [f"{row.label}: {row.text}" for row in self.rows]
+        return sentences + row_lines
 
     @property
     def brief(self) -> str:
         """What failed, why, and what may have been left changed, as one paragraph."""
-        lasting = (row for row in self.rows if row.key not in {Effect.UNCHANGED, "not_run", "live"})
-        sentences = (self.headline, self.error, *(f"{row.label}: {row.text}" for row in lasting))
-        return " ".join(map(as_sentence, filter(None, sentences)))
+        omitted_keys = {Effect.UNCHANGED, "not_run", "live"}
+        changes = [f"{row.label}: {row.text}" for row in self.rows if row.key not in omitted_keys]
+        sentences = [self.headline, self.error, *changes]
+        return " ".join(as_sentence(sentence) for sentence in sentences if sentence)
 
 
 def load_summary(rollback: Rollback) -> FailureSummary | None:
@@ -162,16 +164,22 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         return None
     step = _find_stopped_step(rollback, plan, steps)
     kind = _classify(rollback, plan, step)
-    attempts = _list_failed_attempts(step, "compensate" if kind == StopKind.UNDO_FAILED else "apply")
-    cause = step.cause or (attempts[-1].cause if attempts and kind == StopKind.CANCELLED else None)
+    attempt_kind = "compensate" if kind == StopKind.UNDO_FAILED else "apply"
+    attempts = _list_failed_attempts(step, attempt_kind)
+    cause = step.cause or None
+    was_cancelled_after_failure = kind == StopKind.CANCELLED and bool(attempts)
+    if cause is None and was_cancelled_after_failure:
+        cause = attempts[-1].cause
+
     changes = _list_changes(plan, steps)
     if kind == StopKind.MANUAL:  # it is still to be done, so it has no outcome yet
         changes = [change for change in changes if change.position != step.position]
+    error = _describe_error(rollback, step, kind, cause, attempts)
     return FailureSummary(
         kind=kind,
         step=step,
         cause=cause,
-        error=format_with_versions(_describe_error(rollback, step, kind, cause, attempts), rollback),
+        error=format_with_versions(error, rollback),
         advice=_get_advice(rollback, step, cause),
         attempt_count=len(attempts),
         changes=changes,
@@ -184,11 +192,13 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
 def _find_stopped_step(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> Step:
     """Return the step that awaits a decision or, once the run has ended, the first that did not finish."""
     if rollback.state == RollbackState.NEEDS_OPERATOR:
-        return find_current_step(rollback, steps, list_active_toggles(rollback, plan, steps)) or steps[-1]
+        active_toggles = list_active_toggles(rollback, plan, steps)
+        return find_current_step(rollback, steps, active_toggles) or steps[-1]
     return next((step for step in steps if not step.is_finished), steps[-1])
 
 
 def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
+    """Return why the run stopped at the step."""
     if rollback.state == RollbackState.CANCELLED:
         return StopKind.CANCELLED
     is_undoing = rollback.state == RollbackState.NEEDS_OPERATOR and rollback.compensating
@@ -200,22 +210,27 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.MANUAL
     if step.state not in STUCK_STEP_STATES:
         return StopKind.INTERRUPTED
-    if step.kind != "action" or not has_run(step):
+
+    is_attempted_action = step.kind == "action" and has_run(step)
+    if not is_attempted_action:
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
-    if step.applied_at:
+    if step.applied_at:  # the provider accepted every request
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.UNVERIFIED
-    is_unknown = get_step_change(step, plan["steps"][step.position - 1]).effect == Effect.UNKNOWN
-    return StopKind.UNKNOWN if is_unknown else StopKind.FAILED
+    spec = plan["steps"][step.position - 1]
+    effect = get_step_change(step, spec).effect
+    return StopKind.UNKNOWN if effect == Effect.UNKNOWN else StopKind.FAILED
 
 
 def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
     """Return the effects on production, and the messages that may or may not have been sent."""
-    messages = (
-        get_step_change(step, plan["steps"][step.position - 1])
-        for step in steps
-        if step.kind == "action" and step.role in MESSAGE_ROLES
-    )
-    return [*get_changes(steps, plan), *(change for change in messages if change.effect == Effect.UNKNOWN)]
+    changes = list(get_changes(steps, plan))
+    for step in steps:
+        if step.kind == "action" and step.role in MESSAGE_ROLES:
+            spec = plan["steps"][step.position - 1]
+            change = get_step_change(step, spec)
+            if change.effect == Effect.UNKNOWN:
+                changes.append(change)
+    return changes
 
 
 def _list_failed_attempts(step: Step, kind: str) -> list[Attempt]:
@@ -235,7 +250,8 @@ def _describe_error(
     """Describe the provider's response. If no provider error stopped the step, quote the engine's reason."""
     if cause:
         return _describe_cause(cause, attempts)
-    if kind == StopKind.MANUAL or (kind == StopKind.CANCELLED and step.state not in STUCK_STEP_STATES):
+    was_cancelled_without_error = kind == StopKind.CANCELLED and step.state not in STUCK_STEP_STATES
+    if kind == StopKind.MANUAL or was_cancelled_without_error:
         return ""
     if rollback.state == RollbackState.NEEDS_OPERATOR:
         return rollback.reason
@@ -245,19 +261,24 @@ def _describe_error(
 
 
 def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
-    """Describe the cause, with the number of attempts that it ended."""
+    """Describe the provider error and, for a failed request, how many attempts were made."""
     quote = Truncator(cause["provider_message"]).chars(MAX_QUOTE_LENGTH)
     shortened: Cause = {**cause, "provider_message": quote}
     if cause["phase"] != "request" or not attempts:
         return causes.describe(shortened)
     if cause["status"] is None and not quote:  # only the adapter knows what went wrong
-        text, described_count = f"Last attempt: {Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)}", 1
+        last_message = Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)
+        described_count = 1
+        text = f"Last attempt: {last_message}"
     else:
-        described_count = len(group_attempts(attempts)[-1].attempts)
+        last_group = group_attempts(attempts)[-1]
+        described_count = len(last_group.attempts)
         text = causes.describe(shortened, described_count)
     if len(attempts) == 1:
         return f"{text} One attempt was made."
-    return text if described_count == len(attempts) else f"{text} {len(attempts)} attempts were made in total."
+    if described_count == len(attempts):
+        return text
+    return f"{text} {len(attempts)} attempts were made in total."
 
 
 def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:
@@ -300,5 +321,7 @@ def _format_changes(changes: Sequence[Change], effect: Effect) -> str:
         return "; ".join(map(str, changes))
     names = [change.name for change in changes]
     if len(names) > MAX_LISTED_CHANGES:
-        names[MAX_LISTED_CHANGES - 1 :] = [f"{len(names) - MAX_LISTED_CHANGES + 1} more steps"]
+        names = names[: MAX_LISTED_CHANGES - 1]  # leave room for the count
+        omitted_count = len(changes) - len(names)
+        names.append(f"{omitted_count} more steps")
     return "; ".join(names)

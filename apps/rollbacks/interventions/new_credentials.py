@@ -26,7 +26,10 @@ def accept(
     resumes, `open_requests` are withdrawn and the step is returned.
     """
     rollback = lock(rollback)
-    if rollback.state != RollbackState.NEEDS_OPERATOR or (replacement := find_replacement(rollback, position)) is None:
+    if rollback.state != RollbackState.NEEDS_OPERATOR:
+        return None
+    replacement = find_replacement(rollback, position)
+    if replacement is None:
         return None
     replacement.may_accept(by, rollback).raise_if_denied()
     only_blocker = is_only_blocker(rollback, position)
@@ -44,7 +47,9 @@ def accept(
         version=replacement.connection.version,
         reason=reason.strip() or DEFAULT_REASON,
     )
-    return _resume_step(rollback, position, by, open_requests) if only_blocker else None
+    if not only_blocker:
+        return None
+    return _resume_step(rollback, position, by, open_requests)
 
 
 def is_only_blocker(rollback: Rollback, position: int) -> bool:
@@ -64,9 +69,11 @@ def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: I
 
 
 def _has_unreviewed_attempts(step: Step) -> bool:
-    if step.reviewed_attempts is None:
+    """Return True if the step has made an attempt since an operator last reviewed and retried it."""
+    if step.reviewed_attempts is None:  # earlier versions stored only the highest reviewed number
         return step.attempts.filter(number__gt=step.last_reviewed_attempt).exists()
-    return any(
-        attempt.number > step.reviewed_attempts.get(f"{attempt.kind}:{attempt.part}", 0)
-        for attempt in step.attempts.all()
-    )
+    for attempt in step.attempts.all():
+        last_reviewed_number = step.reviewed_attempts.get(f"{attempt.kind}:{attempt.part}", 0)
+        if attempt.number > last_reviewed_number:
+            return True
+    return False

@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from django.utils.text import capfirst
+
 from apps.accounts.models import Person, RoleAssignment
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.slots import describe_requirement, format_approvers
@@ -76,10 +78,7 @@ class StepOption:
 
 def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[StepOption]:
     """Return the options for a step, with the disabled ones last. Without a person, permissions are not checked."""
-    permission = permissions.may_operate(person, rollback) if person else ALLOWED
-    denial_reason = "" if permission else permission.reason
-    if not denial_reason and not needs_decision(rollback, step) and not is_in_hold_period(rollback, step):
-        denial_reason = f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
+    denial_reason = _get_denial_reason(rollback, step, person)
     if is_in_hold_period(rollback, step):
         choices = [_build_skip_option(rollback, step, denial_reason)]
     elif awaits_resume(rollback, step):
@@ -90,22 +89,36 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
         choices = _list_manual_step_options(rollback, step, denial_reason)
     else:
         choices = _list_automated_step_options(rollback, step, denial_reason)
-    if rollback.state == RollbackState.NEEDS_OPERATOR and (replacement := find_replacement(rollback, step.position)):
-        choices = [
-            _build_credentials_option(rollback, step, person, replacement),
-            *(choice for choice in choices if choice.name != "retry"),
-        ]
+
+    if rollback.state == RollbackState.NEEDS_OPERATOR:
+        replacement = find_replacement(rollback, step.position)
+        if replacement:  # accepting the new credentials takes the place of a plain retry
+            choices = [choice for choice in choices if choice.name != "retry"]
+            choices.insert(0, _build_credentials_option(rollback, step, person, replacement))
     choices.append(_build_cancel_option(rollback, step, denial_reason))
     return sorted(choices, key=lambda choice: bool(choice.why_not))
+
+
+def _get_denial_reason(rollback: Rollback, step: Step, person: Person | None) -> str:
+    """Return why the person cannot make a decision about the step now, or "" if they can."""
+    permission = permissions.may_operate(person, rollback) if person else ALLOWED
+    if not permission and permission.reason:
+        return permission.reason
+    if needs_decision(rollback, step) or is_in_hold_period(rollback, step):
+        return ""
+    return f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
 
 
 def _build_credentials_option(
     rollback: Rollback, step: Step, person: Person | None, replacement: CredentialReplacement
 ) -> StepOption:
-    """Build the option to accept new credentials and resume. Any other blocker also needs the operate permission."""
-    permission = replacement.may_accept(person, rollback) if person else ALLOWED
-    if person and permission and not is_only_blocker(rollback, step.position):
-        permission = permissions.may_operate(person, rollback)
+    """Build the option to accept new credentials and resume. Without a person, permissions are not checked."""
+    permission = ALLOWED
+    if person:
+        permission = replacement.may_accept(person, rollback)
+        if permission and not is_only_blocker(rollback, step.position):
+            # The step has another problem too, and only an operator may retry it.
+            permission = permissions.may_operate(person, rollback)
     return StepOption(
         name="retry",
         title="Continue with new credentials",
@@ -122,17 +135,11 @@ def needs_decision(rollback: Rollback, step: Step) -> bool:
     """Return True if an operator can make a decision about the step now."""
     if awaits_resume(rollback, step):
         return True
-    if (
-        rollback.state in FINAL_STATES
-        or rollback.state == RollbackState.AWAITING_APPROVAL
-        or is_abandoned(rollback, step)
-    ):
+    is_inactive = rollback.state in FINAL_STATES or rollback.state == RollbackState.AWAITING_APPROVAL
+    if is_inactive or is_abandoned(rollback, step):
         return False
-    return (
-        step.state in STUCK_STEP_STATES
-        or is_approval_denied(step)
-        or (step.kind == "human" and step.state == StepState.RUNNING)
-    )
+    awaits_manual_work = step.kind == "human" and step.state == StepState.RUNNING
+    return step.state in STUCK_STEP_STATES or is_approval_denied(step) or awaits_manual_work
 
 
 def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
@@ -143,11 +150,11 @@ def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
 def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
     """Return (name, roles) for each person who may make decisions about steps. Three queries."""
     role_labels = get_role_names(rollback.organisation_id)
-    holdings = RoleAssignment.objects.filter(
+    assignments = RoleAssignment.objects.filter(
         organisation_id=rollback.organisation_id, role__slug__in=list_operator_roles(rollback), person__active=True
     )
     roles_by_person: dict[str, list[str]] = {}
-    for name, role in holdings.order_by("person__name").values_list("person__name", "role__slug"):
+    for name, role in assignments.order_by("person__name").values_list("person__name", "role__slug"):
         roles_by_person.setdefault(name, []).append(role_labels.get(role, role))
     return [(name, ", ".join(roles)) for name, roles in roles_by_person.items()]
 
@@ -180,6 +187,7 @@ class SecondApprover(NamedTuple):
 
 
 def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operator_count: int) -> SecondApprover:
+    """Describe who must approve a request about the step: those whom a policy names, or else a second operator."""
     policy_decision = evaluate_policy(rollback, kind, step.position)
     if policy_decision.name != TWO_OPERATORS_RULE_NAME:
         approvers = describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
@@ -191,6 +199,7 @@ def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operato
 def _build_retry_option(
     rollback: Rollback, step: Step, provider_name: str, operator_count: int, denial_reason: str
 ) -> StepOption:
+    """Build the retry option. It needs a second approver if the change could be applied twice."""
     may_duplicate = retry_may_duplicate(rollback, step)
     text = describe_retry(rollback, step, provider_name, may_duplicate=may_duplicate)
     if may_duplicate:
@@ -253,10 +262,10 @@ RETRY_SAFETY_MESSAGES = {
 def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
     policy_decision = evaluate_policy(rollback, SKIP_KIND, step.position)
     approvers_text = format_approvers(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
-    if toggle_name := get_required_cleanup(rollback, step):
+    toggle_name = get_required_cleanup(rollback, step)
+    if toggle_name and not denial_reason:
         denial_reason = (
-            denial_reason
-            or f"This step disables “{toggle_name}” and cannot be skipped. If that is already disabled, mark the "
+            f"This step disables “{toggle_name}” and cannot be skipped. If that is already disabled, mark the "
             "step as done."
         )
     return StepOption(
@@ -312,8 +321,18 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
 def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     """Return the options for a step whose approval was not granted: request it again, undo or skip."""
     undoable_positions = list_undoable_positions(rollback)
-    noun = "Step" if len(undoable_positions) == 1 else "Steps"
-    steps_text = f"{noun} {format_ranges(undoable_positions[::-1])} will be"
+    if undoable_positions:
+        noun = "Step" if len(undoable_positions) == 1 else "Steps"
+        ranges = format_ranges(sorted(undoable_positions))
+        undo_text = (
+            f"{noun} {ranges} will be undone in reverse order, as defined in the approved plan. "
+            "The run is then marked as failed."
+        )
+        undo_denial_reason = denial_reason
+    else:
+        undo_text = "Reverts the changes made by earlier steps."
+        undo_denial_reason = denial_reason or "This plan cannot undo any of the completed steps."
+
     choices = [
         StepOption(
             "retry",
@@ -328,33 +347,31 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
         StepOption(
             "compensation",
             "Undo completed steps",
-            f"{steps_text} undone in reverse order, as defined in the approved plan. The run is then marked as failed."
-            if undoable_positions
-            else "Reverts the changes made by earlier steps.",
+            undo_text,
             "No approval needed",
-            denial_reason or ("" if undoable_positions else "This plan cannot undo any of the completed steps."),
+            undo_denial_reason,
             icon="rotate-ccw",
         ),
     ]
-    return choices if step.kind == "gate" else [*choices, _build_skip_option(rollback, step, denial_reason)]
+    if step.kind != "gate":  # an approval step cannot be skipped
+        choices.append(_build_skip_option(rollback, step, denial_reason))
+    return choices
 
 
 def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
+    """Build the option to cancel the run, with a description of what happens to its steps."""
     steps = list(rollback.steps.prefetch_related("attempts"))
     active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
-    rows = annotate_cleanup(
-        (
-            {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == "human"}
-            for run_step in steps
-        ),
-        active_toggles,
-    )
-    text = describe_cancellation(rows, summarise_effects(steps))
-    warning = " Follow-up checks will not run."
+    rows = [
+        {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == "human"}
+        for run_step in steps
+    ]
+    rows_with_cleanup = annotate_cleanup(rows, active_toggles)
+    consequences = describe_cancellation(rows_with_cleanup, summarise_effects(steps))
     return StepOption(
         "cancellation",
         "Cancel rollback",
-        text[:1].upper() + text[1:] + warning,
+        f"{capfirst(consequences)} Follow-up checks will not run.",
         "No approval needed",
         denial_reason,
         icon="ban",
@@ -363,38 +380,43 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
 
 def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> str:
     """Describe which steps stay done, finish first or never run. A manual step ends immediately."""
-    current = {
-        step["position"] for step in steps if step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
-    }
-    current |= {request.position for request in summary.in_flight}
+    automated_steps = [step for step in steps if not step.get("by_hand")]
+    running = {step["position"] for step in automated_steps if step["state"] in STEP_IN_PROGRESS_STATES}
+    running.update(request.position for request in summary.in_flight)
     aborted = [step["position"] for step in steps if step.get("ends")]
-    done = [position for position in summary.applied if position not in current]
-    unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in current]
-    not_started = [position for position in summary.not_applied if position not in current]
+    done = [position for position in summary.applied if position not in running]
+    unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in running]
+    # A cleanup step turns off its toggle even if the run is cancelled.
     cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
-    not_started = [position for position in not_started if position not in cleanup_toggles]
+    not_started = [position for position in summary.not_applied if position not in running]
+    abandoned = [position for position in not_started if position not in cleanup_toggles]
+
+    clauses = []
     if aborted:
-        current_clause = f"{_format_steps(aborted)} will be aborted"
-    else:
-        current_clause = f"{_format_steps(sorted(current))} will finish first" if current else ""
-    clauses = [
-        current_clause,
-        f"{_format_steps(done)} will not be undone" if done else "",
-        f"the outcome of {_format_steps(sorted(unclear))} will remain unknown" if unclear else "",
-        f"{_format_steps(not_started)} will not run" if not_started else "",
-        *(
-            f"step {position} will still disable “{name}”"
-            for position, name in cleanup_toggles.items()
-            if position not in current
-        ),
-    ]
-    return f"{', '.join(filter(None, clauses)) or 'no further requests will be sent'}."
+        clauses.append(f"{_format_steps(aborted)} will be aborted")
+    elif running:
+        clauses.append(f"{_format_steps(sorted(running))} will finish first")
+    if done:
+        clauses.append(f"{_format_steps(done)} will not be undone")
+    if unclear:
+        clauses.append(f"the outcome of {_format_steps(sorted(unclear))} will remain unknown")
+    if abandoned:
+        clauses.append(f"{_format_steps(abandoned)} will not run")
+    for position, name in cleanup_toggles.items():
+        if position not in running:
+            clauses.append(f"step {position} will still disable “{name}”")
+    if not clauses:
+        return "no further requests will be sent."
+    return ", ".join(clauses) + "."
 
 
 def _format_steps(positions: list[int]) -> str:
     """Format positions, with consecutive ones as a range: "steps 3 to 10"."""
     if len(positions) == 1:
         return f"step {positions[0]}"
-    if positions == list(range(positions[0], positions[-1] + 1)):
-        return f"steps {positions[0]} {'to' if len(positions) > 2 else 'and'} {positions[-1]}"
-    return f"steps {', '.join(map(str, positions[:-1]))} and {positions[-1]}"
+    first, last = positions[0], positions[-1]
+    is_consecutive = positions == list(range(first, last + 1))
+    if is_consecutive and len(positions) > 2:
+        return f"steps {first} to {last}"
+    all_but_last = ", ".join(map(str, positions[:-1]))
+    return f"steps {all_but_last} and {last}"

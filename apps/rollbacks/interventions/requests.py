@@ -42,6 +42,7 @@ from apps.rollbacks.transitions import record_run_event, transition_step
 from rollback_portal.sdk.contract import IdempotencyClass
 
 SECOND_APPROVER_HINT = "assign an operator role to a second user."
+MAX_RULE_REASON_LENGTH = 300
 TITLE_BY_KIND = {
     RETRY_KIND: "Resend step {position}: {name}",
     SKIP_KIND: "Skip step {position}: {name}",
@@ -65,14 +66,16 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
     still being reconciled.
     """
     open_requests = step_requests.lock_open_requests(rollback, position)
-    if resumed_step := new_credentials.accept(rollback, position, by=by, reason=reason, open_requests=open_requests):
+    resumed_step = new_credentials.accept(rollback, position, by=by, reason=reason, open_requests=open_requests)
+    if resumed_step:
         return resumed_step
     if Step.objects.filter(rollback=rollback, position=position, agreement=StepApprovalState.REFUSED).exists():
         return results.request_approval_again(rollback, position, by=by, reason=reason)
     if resume_point.awaits_resume_at(rollback, position):
         return resume_point.resume_from(rollback, position, by=by, reason=reason)
+
     step = _lock_stuck_step(rollback, position, by, reason)
-    rollback = step.rollback
+    rollback = step.rollback  # the locked row
     if retry_may_duplicate(rollback, step):
         return _request_approval(RETRY_KIND, step, {"reason": reason}, by=by)
     reset_for_retry(step)
@@ -136,10 +139,13 @@ def _was_never_processed(attempt: Attempt) -> bool:
     if attempt.is_partial:
         return False
     turned_away = causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS
-    return attempt.state == AttemptState.NOT_SENT or (attempt.state == AttemptState.REJECTED and turned_away)
+    if attempt.state == AttemptState.REJECTED:
+        return turned_away
+    return attempt.state == AttemptState.NOT_SENT
 
 
 def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: str, evidence: str) -> Step:
+    """Mark a manual step as succeeded, withdraw its open approval requests and resume the run."""
     open_requests = step_requests.get_open_requests([step.pk])
     if paused_runs.get_validity(rollback) is paused_runs.ApprovalValidity.VALID:
         paused_runs.renew_approval(rollback)  # a step completed in time is progress, like an attempt
@@ -215,7 +221,7 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         incident=rollback.incident,
         environment=rollback.environment,
         **policy_decision.as_request_kwargs(),
-        rule_reason=as_sentence(details["reason"])[:300],
+        rule_reason=as_sentence(details["reason"])[:MAX_RULE_REASON_LENGTH],
     )
     record_run_event(
         EVENT_BY_KIND[kind], rollback, by=by, position=step.position, **details, question=str(approval_request.pk)

@@ -89,10 +89,13 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: the reason, the evidence and the provider's readings."""
     details = _get_request_details(approval_request)
     step = Step.objects.select_related("rollback__environment").filter(pk=approval_request.subject_id).first()
-    request_facts = [Fact("Reason", as_sentence(details["reason"]))] if details.get("reason") else []
+    request_facts = []
+    if details.get("reason"):
+        request_facts.append(Fact("Reason", as_sentence(details["reason"])))
     if details.get("evidence"):
         request_facts.append(Fact("Evidence", as_sentence(details["evidence"])))
-    request_facts += [Fact("State when requested", line) for line in details.get("seen", [])]
+    provider_readings = details.get("seen", [])
+    request_facts += [Fact("State when requested", reading) for reading in provider_readings]
     if step and step.message:
         request_facts.append(Fact("Error", format_with_versions(step.message, step.rollback)))
     return [*request_facts, Fact("If you approve", CONSEQUENCE_MESSAGES[approval_request.kind])]
@@ -109,7 +112,8 @@ def require_skippable(rollback: Rollback, step: Step) -> None:
     """Raise `ApplicationError` for a gate, a step in progress, or a cleanup step that is still needed."""
     if step.kind == "gate":
         raise ApplicationError("Approval steps cannot be skipped. Request approval again instead.", code="gate")
-    if step.state == StepState.RUNNING and step.kind != "human" and not step.hold_progress:
+    is_only_waiting = step.kind == "human" or bool(step.hold_progress)  # for a person, or for a hold period to end
+    if step.state == StepState.RUNNING and not is_only_waiting:
         raise ApplicationError(
             f"Step {step.position} is in progress. Nothing was changed. Wait for the step to finish.", state=step.state
         )
@@ -126,7 +130,8 @@ def reset_for_retry(step: Step) -> None:
     """Reset the step's attempt budget and move it back to running."""
     reset_attempt_budget(step)
     if step.kind == "check":  # restart its timeout and hold period
-        step.started_at, step.hold_progress = None, None
+        step.started_at = None
+        step.hold_progress = None
         step.save(update_fields=["started_at", "hold_progress"])
     if step.state != StepState.RUNNING:
         transition_step(step, StepState.RUNNING, message="")
@@ -135,6 +140,7 @@ def reset_for_retry(step: Step) -> None:
 def reset_attempt_budget(step: Step) -> None:
     """Mark the existing attempts as reviewed, so that they no longer count towards `max_attempts`."""
     attempts = step.attempts.order_by("number").values_list("kind", "part", "number")
+    # Later attempts overwrite earlier ones, which leaves the highest number for each kind and part.
     step.reviewed_attempts = {f"{kind}:{part}": number for kind, part, number in attempts}
     step.last_reviewed_attempt = max(step.reviewed_attempts.values(), default=0)
     step.save(update_fields=["reviewed_attempts", "last_reviewed_attempt"])
@@ -179,14 +185,14 @@ def _get_request_details(approval_request: ApprovalRequest) -> RequestDetails:
         organisation_id=approval_request.organisation_id,
         subject_kind="rollback",
         kind__in=REQUEST_EVENT_KINDS,
-        details__question=str(approval_request.pk),
+        details__question=str(approval_request.pk),  # "question" is the stored key for an approval request
     ).first()
     if event is None:
         return {"reason": approval_request.rule_reason, "evidence": ""}
     return {
         "reason": event.details.get("reason", ""),
         "evidence": event.details.get("evidence", ""),
-        "seen": event.details.get("seen", []),
+        "seen": event.details.get("seen", []),  # the provider's state at that time
     }
 
 
@@ -200,7 +206,8 @@ def request_approval_again(rollback: Rollback, position: int, *, by: Person, rea
     """Have the engine create a new approval request for the step. Raises `ApplicationError`."""
     step = _lock_unapproved_step(rollback, position, by, reason)
     rollback = step.rollback
-    step.agreement, step.message = StepApprovalState.NEEDED, ""
+    step.agreement = StepApprovalState.NEEDED
+    step.message = ""
     step.save(update_fields=["agreement", "message"])
     record_run_event(events.STEP_APPROVAL_REQUESTED_AGAIN, rollback, by=by, position=position, reason=reason.strip())
     resume_run(rollback)

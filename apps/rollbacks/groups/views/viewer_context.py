@@ -60,8 +60,11 @@ def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict
         query = urlencode({"incident": group.incident_id, "again": group.pk})
         label = f"Propose again for {len(members)} environments"
         return {"url": f"{reverse('rollbacks:new_group')}?{query}", "label": label}
-    if members and (reproposal := find_reproposal(members[0].run, members[0].plan)):
-        return {"url": reproposal.url, "label": f"Propose again for {members[0].run.environment}"}
+    if not members:
+        return None
+    [member] = members
+    if reproposal := find_reproposal(member.run, member.plan):
+        return {"url": reproposal.url, "label": f"Propose again for {member.run.environment}"}
     return None
 
 
@@ -75,46 +78,63 @@ def list_remaining(progress: GroupProgress) -> list[MemberProgress]:
 
 
 def _has_reached_target(member: MemberProgress) -> bool:
+    """Return True if the member's run was meant to change the release, and its target is now the current one."""
     run = member.run
-    return run.target_id != run.previous_id and run.environment.rollback_source(run.target) == run.target
+    if run.target_id == run.previous_id:
+        return False
+    current_release = run.environment.rollback_source(run.target)
+    return current_release == run.target
 
 
 def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object]:
     """Return what the viewer's decision would cover and what it requires, or why they cannot decide."""
-    person, group = request.person, progress.group
+    person = request.person
+    group = progress.group
     requests = [run.approval_request for run in progress.status.members]
     prefetch_related_objects(requests, "slots", "votes")
     vote_scope = joint_votes.get_vote_scope(person, requests, now=database_now())
-    covered = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    statements = review.collect(covered, lambda member: [*member.plan["losses"], *member.plan.get("risks", ())])
+
+    covered_members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
+    statements = review.collect(covered_members, _list_losses_and_risks)
     labels = {statement.value: statement.label for statement in statements}
     role_labels = get_role_names(group.organisation_id)
-    roles = dict.fromkeys(role_labels.get(assignment.role, assignment.role) for _, assignment in vote_scope.assignments)
-    has_voted = any(vote.person_id == person.pk for joint_request in requests for vote in joint_request.votes.all())
+    roles = [role_labels.get(assignment.role, assignment.role) for _, assignment in vote_scope.assignments]
+    distinct_roles = list(dict.fromkeys(roles))
+
+    votes = (vote for joint_request in requests for vote in joint_request.votes.all())
+    has_voted = any(vote.person_id == person.pk for vote in votes)
     needs_sign_in = bool(vote_scope.permission) and not has_recent_sign_in(request)
-    status_text = "You approved. Waiting for the other approvers." if has_voted else vote_scope.permission.reason
+    needs_acknowledgement = bool(vote_scope.confirm or vote_scope.losses or vote_scope.risks)
     if progress.is_stale:
         status_text = "The plans are out of date. The requester must update them."
+    elif has_voted:
+        status_text = "You approved. Waiting for the other approvers."
+    else:
+        status_text = vote_scope.permission.reason
+
+    covered_environments = [member.run.environment for member in covered_members]
     return {
         "can_vote": bool(vote_scope.permission),
         "can_reject": bool(vote_scope.assignments),
         "verb": _get_verb(vote_scope, progress.status),
         "status_text": status_text,
         "covered_count": len(vote_scope.requests),
-        "covered_environments": format_environments(
-            [member.run.environment for member in covered], len(vote_scope.requests)
-        ),
-        "roles": join_names(list(roles), "and") if roles else "",
+        "covered_environments": format_environments(covered_environments, len(vote_scope.requests)),
+        "roles": join_names(distinct_roles, "and") if distinct_roles else "",
         "losses": [(loss, labels.get(loss, "")) for loss in vote_scope.losses],
         "risks": [(risk, labels.get(risk, "")) for risk in vote_scope.risks],
         "dependents": _list_dependent_names(person, progress) if vote_scope.permission else [],
         "confirm": vote_scope.confirm,
         "reauth_methods": get_methods(request.user) if needs_sign_in else None,
-        "needs_input": bool(needs_sign_in or vote_scope.confirm or vote_scope.losses or vote_scope.risks),
+        "needs_input": needs_sign_in or needs_acknowledgement,
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
         "deadline_request": min(requests, key=lambda joint_request: joint_request.current_deadline),
     }
+
+
+def _list_losses_and_risks(member: MemberProgress) -> list[str]:
+    return [*member.plan["losses"], *member.plan.get("risks", ())]
 
 
 def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
@@ -125,8 +145,8 @@ def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
 
 
 def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
-    """Return "Start" only if the viewer's confirmation is all that the group needs."""
-    if vote_scope.assignments:
+    """Return the verb for the viewer's decision. It is "Start" if their confirmation is all that the group needs."""
+    if vote_scope.assignments:  # the viewer fills an approver slot
         return "Approve"
     other_requests = [run.approval_request for run in status.members if run.approval_request not in vote_scope.requests]
     return "Start" if all(map(joint_votes.is_satisfied, other_requests)) else "Confirm"
@@ -134,13 +154,15 @@ def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
 
 def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
     """Return the approval requests that still need votes, one for each distinct rule."""
-    requests_by_roles = {
-        repr([slot.roles for slot in joint_request.slots.all()]): joint_request
-        for joint_request in (member.run.approval_request for member in progress.members)
-        if joint_request.state == ApprovalState.OPEN
-        and not self_approval.needs_no_approvers(joint_request)
-        and not joint_votes.is_satisfied(joint_request)
-    }
+    requests_by_roles: dict[str, ApprovalRequest] = {}
+    for member in progress.members:
+        request = member.run.approval_request
+        if request.state != ApprovalState.OPEN:
+            continue
+        if self_approval.needs_no_approvers(request) or joint_votes.is_satisfied(request):
+            continue
+        required_roles = [slot.roles for slot in request.slots.all()]
+        requests_by_roles[repr(required_roles)] = request  # a list is not hashable
     return list(requests_by_roles.values())
 
 
@@ -162,9 +184,10 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
 
 def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:
     """Return the viewer's options while a member is stuck or has failed."""
-    status, stopped = progress.status, progress.stopped
+    status = progress.status
+    awaiting_operator = [member for member in progress.stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
     return {
-        "stuck": [member for member in stopped if member.run.state == RollbackState.NEEDS_OPERATOR and member.failure],
+        "stuck": [member for member in awaiting_operator if member.failure],
         "next_stage": status.group.current_stage + 1 if status.is_blocked else None,
         "continue_permission": permissions.may_control(person, status) and permissions.can_continue(status),
     }
