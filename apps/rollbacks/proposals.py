@@ -64,7 +64,8 @@ def select_target(incident: Incident, revision: Revision, target_ref: str | None
     For an environment other than the primary, pass `scope.focus_on(incident, environment)`.
     Propagates errors from target resolution.
     """
-    definition, environment = get_definition(revision), incident.environment
+    definition = get_definition(revision)
+    environment = incident.environment
     if definition.keeps_release and environment.live:
         return environment.live
     return resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
@@ -133,9 +134,12 @@ def build_input(
         raise InvalidInputError(
             "The target release belongs to a different environment.", field="target", code="unknown_reference"
         )
+
     previous = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     if definition.keeps_release and environment.live:
-        target = previous = environment.live
+        # The playbook does not switch releases, so the live one is both the source and the target.
+        target = environment.live
+        previous = environment.live
     elif previous == target:
         raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
@@ -153,6 +157,7 @@ def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> Plan
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
     )
     break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
+    # Break-glass can override the approval of the start, but not that of a step.
     reason = blockers.step
     if not reason and not break_glass_allowed:
         reason = blockers.start
@@ -183,10 +188,12 @@ def propose(
     identifies the people who contributed to a proposal triggered by a signal. A member of `group` waits for the
     group's joint approval.
     """
-    incident, requester = proposal_input.incident, proposal_input.requester
+    incident = proposal_input.incident
+    requester = proposal_input.requester
     require_active(proposal_input.environment)
     require_current_decision(draft.policy_decision, requester.organisation)
     scope.add_environments(incident, [proposal_input.environment], by=SYSTEM if proposal_input.automatic else requester)
+
     stored_plan = _store_plan(proposal_input, draft)
     title = _build_title(proposal_input, draft)
     approval_request = _request_approval(
@@ -198,6 +205,7 @@ def propose(
         causes=causes,
         group=group,
     )
+
     now = database_now()
     auto_start = approval_request.state == ApprovalState.GRANTED
     rollback = Rollback(
@@ -234,7 +242,9 @@ def propose(
 
 
 def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> None:
-    incident, requester, title = proposal_input.incident, proposal_input.requester, rollback.title
+    incident = proposal_input.incident
+    requester = proposal_input.requester
+    title = rollback.title
     actor = SYSTEM if proposal_input.automatic else requester
     record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
     if rollback.approved_at:
@@ -245,9 +255,8 @@ def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: P
 @transaction.atomic
 def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
     """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
-    recent_runs = Rollback.objects.filter(
-        requester=proposal_input.requester, proposed_at__gt=double_submit.lock_submissions(proposal_input.requester)
-    )
+    window_start = double_submit.lock_submissions(proposal_input.requester)
+    recent_runs = Rollback.objects.filter(requester=proposal_input.requester, proposed_at__gt=window_start)
     duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
         group=None,
         incident=proposal_input.incident,
@@ -256,7 +265,9 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
         revision=proposal_input.revision,
         inputs=dict(proposal_input.inputs),
     )
-    return duplicates.first() or propose(proposal_input, draft, review_first=True)
+    if duplicate := duplicates.first():
+        return duplicate
+    return propose(proposal_input, draft, review_first=True)
 
 
 @transaction.atomic
@@ -275,20 +286,24 @@ def replan(
             code="group_member",
             group=str(rollback.group_id),
         )
-    if proposal_input.rollback_id != rollback.pk:
+    if proposal_input.rollback_id != rollback.pk:  # `prepare_replan` assigns a new ID if the approval has expired
         return _cancel_and_repropose(rollback, proposal_input, draft)
+
     rollback = lock_with_approval_request(rollback)
     requester = proposal_input.requester
     require_current_decision(draft.policy_decision, requester.organisation)
     _require_can_replan(rollback, requester)
+
     title = _build_title(proposal_input, draft)
     lifecycle.void(rollback.approval_request, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
     rollback.approval_request = _request_approval(
         proposal_input, draft, stored_plan, title, wait_for_start=True, group=group
     )
-    rollback.plan, rollback.plan_hash = stored_plan, stored_plan.hash
-    rollback.previous, rollback.inputs = proposal_input.previous, dict(proposal_input.inputs)
+    rollback.plan = stored_plan
+    rollback.plan_hash = stored_plan.hash
+    rollback.previous = proposal_input.previous
+    rollback.inputs = dict(proposal_input.inputs)
     rollback.save(update_fields=["plan", "plan_hash", "approval_request", "previous", "inputs"])
     rollback.steps.all().delete()
     _create_steps(rollback, draft)
@@ -298,7 +313,8 @@ def replan(
 
 def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
     """Cancel a run that has sent nothing and propose it again. Propagates errors from `cancel`."""
-    if not paused_runs.is_approval_expired(lock_with_approval_request(rollback)):
+    locked_run = lock_with_approval_request(rollback)
+    if not paused_runs.is_approval_expired(locked_run):
         raise ApplicationError(
             f"The state of {rollback.reference} has changed, so the plan was not updated. Reload the page."
         )
@@ -323,7 +339,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         inputs=rollback.inputs,
         environment=environment,
         reason=load_plan(rollback).get("chosen_because", ""),
-        rollback_id=None if approval_expired else rollback.pk,
+        rollback_id=None if approval_expired else rollback.pk,  # an expired run is replaced by a new one
     )
 
 

@@ -34,12 +34,16 @@ def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[
     visibility = get_visibility(viewer)
     rollbacks = rollbacks.filter(_build_condition(query, visibility)).first_per_group()
     if query.reference:
-        rollbacks = rollbacks.order_by(Case(When(number=number, then=0), default=1), "-proposed_at")
+        exact_number_first = Case(When(number=number, then=0), default=1)
+        rollbacks = rollbacks.order_by(exact_number_first, "-proposed_at")
     rollbacks = rollbacks.select_related("approval_request", "incident", "group__joint_approval").only(*RESULT_FIELDS)
-    return [
-        _build_result(rollback if prefix == "rb" else rollback.group_or_self, rollback, visibility)
-        for rollback in rollbacks[:limit]
-    ]
+
+    is_run_reference = prefix == "rb"  # such as "RB-7"
+    results = []
+    for rollback in rollbacks[:limit]:
+        match = rollback if is_run_reference else rollback.group_or_self
+        results.append(_build_result(match, rollback, visibility))
+    return results
 
 
 def _build_result(match: RollbackGroup | Rollback, rollback: Rollback, visibility: Visibility) -> SearchResult:
@@ -56,12 +60,17 @@ def _build_result(match: RollbackGroup | Rollback, rollback: Rollback, visibilit
 
 
 def _build_condition(query: SearchQuery, visibility: Visibility) -> Q:
+    """Match a reference such as "RB-7" exactly, or else titles, versions and bare numbers."""
     prefix, number = query.reference or ("", 0)
     if prefix:
         return Q(**{NUMBER_FIELDS[prefix]: number})
-    versions = ("target__version", "previous__version") if query.has_version else ()  # two more joins
+
+    # Versions cost two more joins, so search them only if the query may contain one.
+    versions = ("target__version", "previous__version") if query.has_version else ()
     run_columns = ("approval_request__title", "group__joint_approval__title", *versions)
     condition = restrict_title_match(Q(query.matches_columns(*run_columns, "incident__title")), visibility)
-    if not visibility.unrestricted:
+    if not visibility.unrestricted:  # a run whose incident's title is hidden can still match by its own columns
         condition |= Q(query.matches_columns(*run_columns))
-    return condition | Q(number=number) | Q(group__number=number) if number else condition
+    if number:
+        condition |= Q(number=number) | Q(group__number=number)
+    return condition

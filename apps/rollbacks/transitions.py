@@ -64,7 +64,8 @@ def transition_group(group: RollbackGroup, state: str, *, reason: str = "") -> N
     """Move a coordinated rollback to the state derived from its members. The database keeps final states final."""
     if group.state == RollbackState.AWAITING_APPROVAL and state == RollbackState.QUEUED:
         group.approved_at = database_now()
-    group.state, group.reason = state, reason
+    group.state = state
+    group.reason = reason
     group.finished_at = database_now() if state in FINAL_STATES else None
     group.save(update_fields=["state", "reason", "approved_at", "finished_at"])
 
@@ -90,7 +91,9 @@ def transition_step(step: Step, state: str, *, message: str = "", cause: Cause |
 def transition_stage(stage: FollowUpStage, state: str, *, message: str = "", wake_at: datetime | None = None) -> None:
     """Move a follow-up stage to `state` and schedule its next poll. Without `wake_at`, the stage is finished."""
     assert state in STAGE_TRANSITIONS[stage.state], f"{stage.state} → {state}"
-    stage.state, stage.message, stage.wake_at = state, message, wake_at
+    stage.state = state
+    stage.message = message
+    stage.wake_at = wake_at
     stage.finished_at = None if wake_at else database_now()
     stage.save(update_fields=["state", "message", "wake_at", "finished_at", "results"])
 

@@ -36,6 +36,7 @@ from apps.rollbacks.verification import hold_time, row_counts
 
 MAX_LOG_LINES = 40
 MAX_VERSION_LOOKUPS = 50  # recent releases shown by version
+MIN_REFERENCE_LENGTH = 6  # a shorter reference could match ordinary text
 READING_MARKS = {"done": "passed", "running": "running", "failed": "failed"}
 INDICATOR_STATES = {
     "done": "lit",
@@ -89,17 +90,11 @@ def replace_references(text: str, environment: Environment) -> str:
     """Replace references to the environment's recent deployments with their versions."""
     # Cache the versions on the instance, since this runs for every message on a page.
     if "_versions" not in environment.__dict__:
-        recent_deployments = environment.deployments.order_by("-deployed_at").values_list("reference", "version")[
-            :MAX_VERSION_LOOKUPS
-        ]
-        environment.__dict__["_versions"] = [
-            # Very short references are skipped, because they could match ordinary text.
-            (reference, version)
-            for reference, version in recent_deployments
-            if len(reference) > 5
-        ]
+        newest_first = environment.deployments.order_by("-deployed_at").values_list("reference", "version")
+        environment.__dict__["_versions"] = list(newest_first[:MAX_VERSION_LOOKUPS])
     for reference, version in environment.__dict__["_versions"]:
-        text = text.replace(reference, version)
+        if len(reference) >= MIN_REFERENCE_LENGTH:
+            text = text.replace(reference, version)
     return text
 
 
@@ -108,14 +103,16 @@ def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, object]] 
     if step.kind != "action" or not step.indicators:
         return None
     final_label = "Serving" if step.role == "hosting" else "Applied"
-    labels = (("Requested", "requested"), ("Accepted", "accepted"), (final_label, "serving"))
-    indicators = [_build_indicator(step, rollback, name, key) for name, key in labels]
+    requested = _build_indicator(step, rollback, "Requested", "requested")
+    response = _build_indicator(step, rollback, "Accepted", "accepted")
+    result = _build_indicator(step, rollback, final_label, "serving")
+
     latest = _get_latest_attempt(step)
-    if latest and latest.state in RESPONSE_INDICATORS:
+    if latest and latest.state in RESPONSE_INDICATORS:  # the provider did not accept the latest attempt
         name, state, text = RESPONSE_INDICATORS[latest.state]
         provider = registry.get_provider(step.provider).name
-        indicators[1] = {"name": name, "state": state, "text": text.format(provider=provider), "at": None}
-    return indicators
+        response = {"name": name, "state": state, "text": text.format(provider=provider), "at": None}
+    return [requested, response, result]
 
 
 def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
@@ -125,11 +122,8 @@ def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[st
     if is_marked_done(step):
         return {"mark": "unknown", "word": "Marked done"}
     # "unknown" is also the stored state of a step that waits for an operator although its outcome is known.
-    if (
-        step.state == StepState.UNKNOWN
-        and step.kind == "action"
-        and get_step_change(step, spec).effect != Effect.UNKNOWN
-    ):
+    is_stopped_action = step.state == StepState.UNKNOWN and step.kind == "action"
+    if is_stopped_action and get_step_change(step, spec).effect != Effect.UNKNOWN:
         return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
     return {"mark": step.state}
 
@@ -171,20 +165,23 @@ def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, 
     }
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
-    return {
-        **row,
-        "runs_on": describe_uninterruptible_step(step, spec),
-        **(_build_long_call_fields(step, spec) or _build_timeout_fields(step)),
-    }
+    uninterruptible_notice = describe_uninterruptible_step(step, spec)
+    time_limit_fields = _build_long_call_fields(step, spec) or _build_timeout_fields(step)
+    return {**row, "runs_on": uninterruptible_notice, **time_limit_fields}
 
 
 def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[str, object]]) -> dict[str, object]:
+    """Return a step's context for `parts/_step_row.html`, without its approval and runner jobs."""
     in_progress = step.state in STEP_IN_PROGRESS_STATES and rollback.state not in FINAL_STATES
     counts = row_counts.build_table_rows(step.baseline) if step.kind == "check" else []
+    result_lines: list[dict[str, str]] = []
+    if not counts:  # a row count check shows its table instead
+        result_lines = list_readings(step, rollback) or list_part_results(step, spec)
     is_expanded = step.state in EXPANDED_STATES
     elapsed_seconds = None
     if step.started_at and step.finished_at:
         elapsed_seconds = (step.finished_at - step.started_at).total_seconds()
+
     row: dict[str, object] = {
         "line": _format_summary(rollback, step, spec),
         "to_do": spec["instructions"] if step.kind == "human" and is_expanded else "",
@@ -194,13 +191,16 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,
         "open": is_expanded,
         "lamps": build_indicators(step, rollback),
-        "proofs": [] if counts else list_readings(step, rollback) or list_part_results(step, spec),
+        "proofs": result_lines,
         "counts": counts,
         "log": log,
         "log_label": f"Request log for step {step.position}",
         "support": get_support_url(step),
     }
-    if in_progress and (hold_progress := hold_time.parse_progress(step.hold_progress)):
+
+    # For a check that must keep passing for some time, show its progress and a link to end the wait early.
+    hold_progress = hold_time.parse_progress(step.hold_progress) if in_progress else None
+    if hold_progress:
         decision_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
         row["holds"] = {
             "since": hold_progress.passing_since,
@@ -273,11 +273,9 @@ def _format_attempts(step: Step) -> str:
     if latest is None or step.cause:  # the step's message then describes the attempts
         return ""
     if latest.number > 1:
-        first_attempt = next(
-            attempt
-            for attempt in step.attempts.all()
-            if (attempt.kind, attempt.part, attempt.number) == ("apply", latest.part, 1)
-        )
+        apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
+        attempts_by_number = {attempt.number: attempt for attempt in apply_attempts if attempt.part == latest.part}
+        first_attempt = attempts_by_number[1]
         return f"attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
     if step.state in STEP_IN_PROGRESS_STATES:
         return f"attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
@@ -295,10 +293,13 @@ def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dic
 
 
 def _format_done_indicator(step: Step, key: str) -> str:
+    """Return the caption of a completed indicator. `key` is "requested", "accepted" or "serving"."""
     verified, total = count_verified(step)
-    locations_text = f"all {total} verified," if key == "serving" and verified == total > 1 else ""
+    are_several_all_verified = total > 1 and verified == total
+    serving_text = f"all {total} verified," if are_several_all_verified else "verified"
     provider = registry.get_provider(step.provider).name
-    return {"requested": "sent", "accepted": f"by {provider}", "serving": locations_text or "verified"}[key]
+    captions = {"requested": "sent", "accepted": f"by {provider}", "serving": serving_text}
+    return captions[key]
 
 
 def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: str) -> str:
@@ -337,15 +338,17 @@ def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
     in_flight = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
     if in_flight is None or not spec.get("call_seconds"):
         return {}
-    cancel_effect = PlannedStep(spec).action.when_cancelled
-    return {
+    fields: dict[str, object] = {
         "since": in_flight.intended_at,
         "most": spec["call_seconds"],
         "limit": spec["call_seconds"],
-        **({"runs_on": cancel_effect, "ends": True} if cancel_effect else {}),
         "gives_up": "and is then aborted. An operator must review the step before any retry.",
         "gives_up_at": in_flight.send_before,
     }
+    if cancel_effect := PlannedStep(spec).action.when_cancelled:
+        fields["runs_on"] = cancel_effect
+        fields["ends"] = True
+    return fields
 
 
 def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
@@ -357,9 +360,8 @@ def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
         access = planned_step.get_read_access(rollback)
     except (ObjectDoesNotExist, DecryptionError, EncryptionKeysError):
         return {}  # the run already reports the connection problem
-    url = planned_step.provider.link(
-        access, planned_step.build_call(planned_step.parts[0] if planned_step.parts else "")
-    )
+    first_part = planned_step.parts[0] if planned_step.parts else ""
+    url = planned_step.provider.link(access, planned_step.build_call(first_part))
     return {"url": url, "link": f"Open in {planned_step.provider.name}"} if url.startswith("https://") else {}
 
 
@@ -372,6 +374,8 @@ def _load_logs(rollback: Rollback) -> dict[int, list[dict[str, object]]]:
     logs: dict[int, list[dict[str, object]]] = defaultdict(list)
     for line in lines.order_by("number"):
         direction = DIRECTIONS.get(line.direction, "")
-        text = line.text if direction or not line.direction else f"{line.direction} {line.text}"
+        text = line.text
+        if line.direction and not direction:  # a marker that the template does not know, such as "✕", stays in the text
+            text = f"{line.direction} {line.text}"
         logs[line.position].append({"number": line.number, "at": line.at, "direction": direction, "text": text})
     return logs

@@ -100,14 +100,13 @@ def list_run_entries(rollback: Rollback, plan: PlanDocument) -> list[RunTimeline
     step_kinds = {spec["position"]: spec["kind"] for spec in plan["steps"]}
     latest_events = list(_query_events(rollback).order_by("-seq")[:MAX_EVENTS_READ])
     visible_events = _drop_outdated(latest_events)
-    lines = [
-        replace(line, text=format_with_versions(line.text, rollback))
-        for line in _iter_entries(visible_events, step_kinds)
-    ]
-    distinct_lines = [
-        line for line, newer in zip(lines, [None, *lines], strict=False) if not _is_duplicate(line, newer)
-    ]
-    return distinct_lines[:MAX_ENTRIES]
+    entries: list[RunTimelineEntry] = []
+    for raw_entry in _iter_entries(visible_events, step_kinds):
+        entry = replace(raw_entry, text=format_with_versions(raw_entry.text, rollback))
+        newer_entry = entries[-1] if entries else None
+        if not _is_duplicate(entry, newer_entry):
+            entries.append(entry)
+    return entries[:MAX_ENTRIES]
 
 
 def _is_duplicate(line: RunTimelineEntry, newer: RunTimelineEntry | None) -> bool:
@@ -126,23 +125,28 @@ def _query_events(rollback: Rollback) -> Any:
 
 
 def _build_context_filter(rollback: Rollback) -> Q:
-    """Exclude other environments' events.
+    """Return a filter that excludes events about other environments and their deployments."""
+    deployments = Deployment.objects.filter(environment=rollback.environment_id)
+    deployment_ids = deployments.values_list(Cast("pk", TextField()))
+    merged_ids = deployments.values_list(Cast(Func("merged_ids", function="unnest"), TextField()))
+    is_own_deployment = Q(subject_id__in=deployment_ids) | Q(subject_id__in=merged_ids)
+    no_other_deployment = ~Q(subject_kind="deployment") | is_own_deployment
+    no_other_environment = ~Q(subject_kind="environment") | Q(subject_id=str(rollback.environment_id))
+    condition = no_other_environment & no_other_deployment
 
-    The incident's title and notes appear only where access to the run implies access to the incident.
-    """
-    stored = Deployment.objects.filter(environment=rollback.environment_id)
-    deployments = stored.values_list(Cast("pk", TextField()))
-    merged = stored.values_list(Cast(Func("merged_ids", function="unnest"), TextField()))
-    condition = (~Q(subject_kind="environment") | Q(subject_id=str(rollback.environment_id))) & (
-        ~Q(subject_kind="deployment") | Q(subject_id__in=deployments) | Q(subject_id__in=merged)
-    )
-    is_primary = rollback.environment_id == rollback.incident.environment_id
-    return condition if is_primary else condition & ~Q(kind__in=(DECLARED.name, NOTE_ADDED.name))
+    # Access to the run implies access to the incident's title and notes only in the incident's primary environment.
+    if rollback.environment_id != rollback.incident.environment_id:
+        condition &= ~Q(kind__in=(DECLARED.name, NOTE_ADDED.name))
+    return condition
 
 
 def _drop_outdated(latest_events: Iterable[Event]) -> Iterable[Event]:
-    """Drop the interim events that a later one repeats, or that precede their step's end or its stop."""
-    concluded_positions, newer_messages = set(), set()
+    """Yield the events, which are latest first, without outdated interim ones.
+
+    An interim event is outdated if a later one repeats it, or if its step has since ended or stopped.
+    """
+    concluded_positions = set()
+    newer_messages = set()
     for event in latest_events:
         step = events.StepDetails.parse(event.details)
         if event.kind in (*STEP_END_KINDS, events.NEEDS_OPERATOR.name):
@@ -174,6 +178,7 @@ def _is_passed_check(event: Event, step_kinds: Mapping[int, str]) -> bool:
 
 
 def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
+    """Yield one entry for the events of consecutive passed checks, which are latest first, or none if empty."""
     if len(checks) < 2:
         yield from map(_build_entry, checks)
         return

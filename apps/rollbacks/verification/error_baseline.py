@@ -26,11 +26,17 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     release = run.previous if run.kind == "rollback" else None
     if check_result.ok or check_result.failing_percent is None or release is None:
         return check_result
+
     baseline_percent = _get_baseline_error_rate(run, _get_rollout_start(release))
-    if baseline_percent is None or baseline_percent <= check["failing_percent"]:
+    if baseline_percent is None:
         return check_result
-    if check_result.failing_percent > baseline_percent * NOISE_FACTOR:
+    threshold_percent = check["failing_percent"]
+    if baseline_percent <= threshold_percent:
         return check_result
+    is_worse_than_before = check_result.failing_percent > baseline_percent * NOISE_FACTOR
+    if is_worse_than_before:
+        return check_result
+
     explanation = (
         f"The error rate was already {baseline_percent:.3g}% before {release.version} went live, so these "
         "errors have a different cause that this rollback will not fix."
@@ -44,7 +50,7 @@ def _get_rollout_start(release: Deployment) -> datetime:
     """Return when the release may first have served requests, which can be before the portal saw it live."""
     if release.served_at is None:
         return release.deployed_at
-    if release.served_at - release.deployed_at > MAX_ROLLOUT_DURATION:
+    if release.served_at - release.deployed_at > MAX_ROLLOUT_DURATION:  # the build was promoted much later
         return release.served_at
     return min(release.deployed_at, release.served_at)
 

@@ -62,13 +62,13 @@ def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
             ends_at=now + timedelta(minutes=spec["until_minutes"]),
             wake_at=begins_at,
         )
+
     for stage in get_definition(run.revision).verification:
         if stage.items:
             ends_at = now + timedelta(minutes=stage.until_minutes)
-            items = [
-                {**checklist_item, "due_at": checklist_item["due_at"] or ends_at}
-                for checklist_item in checklists.build_items(run, stage.items, now)
-            ]
+            items = checklists.build_items(run, stage.items, now)
+            for checklist_item in items:
+                checklist_item["due_at"] = checklist_item["due_at"] or ends_at
             checklists.open_checklist(run, stage.title, items)
 
 
@@ -90,9 +90,10 @@ def _check_stage(stage_id: UUID) -> bool:
         return False
     run = stage.rollback
     last_change_at = get_last_change_at(load_planned_steps(run), run.steps.all())
-    # With no samples, the stage ends unchecked.
     is_obsolete = run.environment.archived_at or run.has_successor
-    samples = [] if is_obsolete else [_sample_check(run, PlannedStep(spec), last_change_at) for spec in stage.checks]
+    samples: list[CheckSample] = []  # saving no samples ends the stage unchecked
+    if not is_obsolete:
+        samples = [_sample_check(run, PlannedStep(spec), last_change_at) for spec in stage.checks]
     _save_samples(stage, samples)
     return True
 
@@ -118,12 +119,14 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
     """Run one check over the period since the run's last change. Call outside a transaction."""
     spec = planned_step.spec
     name = spec["name"]
+    # The check may fail for as long as its timeout exceeds the time for which it must keep passing.
     grace_period = timedelta(seconds=spec["gives_up_seconds"] - spec.get("holds_seconds", 0))
     if not is_provider_check(planned_step):
         url_result = error_baseline.run_url_check(rollback, spec["check"])
         return CheckSample(name, url_result.ok, url_result.message, grace_period)
     try:
-        provider_result = run_provider_check(planned_step, planned_step.get_read_access(rollback), {}, since)
+        access = planned_step.get_read_access(rollback)
+        provider_result = run_provider_check(planned_step, access, baseline={}, since=since)
     except ObjectDoesNotExist:
         return CheckSample(name, None, "The connection for this check no longer exists.", grace_period)
     except (DecryptionError, EncryptionKeysError) as error:
@@ -141,9 +144,10 @@ def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) 
     if claimed_stage.rollback.environment.archived_at:
         _finish_stage(claimed_stage.rollback, stage, StageState.UNKNOWN, "The environment was archived.")
         return
-    if not samples:
+    if not samples:  # the checks were skipped because a later run has replaced this one
         _finish_stage(claimed_stage.rollback, stage, StageState.SUPERSEDED, "")
         return
+
     previous = {name: CheckStatus.from_row(row) for name, row in stage.results.items()}
     evaluation = evaluate_stage(samples, previous, now, stage.begins_at, stage.ends_at)
     stage.results = {name: status.as_row() for name, status in evaluation.statuses.items()}
@@ -201,11 +205,9 @@ class CheckStatus:
     @classmethod
     def from_row(cls, row: StoredCheckStatus) -> CheckStatus:
         """Deserialize an entry of `FollowUpStage.results`."""
-        failing_since = row["not_since"]
         checked_at = datetime.fromisoformat(row["at"])
-        return cls(
-            row["mark"], row["text"], checked_at, datetime.fromisoformat(failing_since) if failing_since else None
-        )
+        failing_since = datetime.fromisoformat(row["not_since"]) if row["not_since"] else None
+        return cls(row["mark"], row["text"], checked_at, failing_since)
 
     def as_row(self) -> StoredCheckStatus:
         """Serialize as an entry of `FollowUpStage.results`."""
@@ -236,21 +238,24 @@ def evaluate_stage(
     is unknown if one is unreadable then.
     """
     statuses = {sample.name: _update_status(sample, previous.get(sample.name), now) for sample in samples}
-    timed_out = [
-        sample
-        for sample in samples
-        if (failing_since := statuses[sample.name].failing_since) and now - failing_since >= sample.grace_period
-    ]
+    timed_out = []
+    for sample in samples:
+        failing_since = statuses[sample.name].failing_since
+        if failing_since and now - failing_since >= sample.grace_period:
+            timed_out.append(sample)
     if timed_out:
         return StageEvaluation(StageState.FAILED, statuses, _format_samples(timed_out))
-    failing = [sample for sample in samples if sample.passed is False]
-    if failing or now < ends_at:
+
+    if any(sample.passed is False for sample in samples):
+        # A failing check is polled for its whole grace period, even beyond the end of the stage.
+        return StageEvaluation(StageState.ASKING, statuses, next_check_at=now + RECHECK_INTERVAL)
+    if now < ends_at:
         interval = RECHECK_INTERVAL
         if all(sample.passed for sample in samples):
             even_interval = (ends_at - begins_at) / POLLS_PER_STAGE
             interval = min(max(even_interval, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
-        next_check_at = now + interval if failing else min(now + interval, ends_at)
-        return StageEvaluation(StageState.ASKING, statuses, next_check_at=next_check_at)
+        return StageEvaluation(StageState.ASKING, statuses, next_check_at=min(now + interval, ends_at))
+
     unreadable = [sample for sample in samples if sample.passed is None]
     if unreadable:
         return StageEvaluation(StageState.UNKNOWN, statuses, _format_samples(unreadable))
@@ -258,9 +263,12 @@ def evaluate_stage(
 
 
 def _update_status(sample: CheckSample, previous: CheckStatus | None, now: datetime) -> CheckStatus:
-    """An unreadable result neither starts nor ends a failing period."""
-    previous_failing_since = previous.failing_since if previous else None
-    failing_since = {True: None, None: previous_failing_since, False: previous_failing_since or now}[sample.passed]
+    """Return the check's status after a sample. An unreadable result neither starts nor ends a failing period."""
+    failing_since = previous.failing_since if previous else None
+    if sample.passed:
+        failing_since = None
+    elif sample.passed is False and failing_since is None:
+        failing_since = now
     return CheckStatus(CHECK_MARKS[sample.passed], sample.text, now, failing_since)
 
 

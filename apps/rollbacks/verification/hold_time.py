@@ -15,6 +15,7 @@ POLLS_PER_HOLD = 30  # evenly spaced over the hold time
 
 
 MIN_POLL_SECONDS, MAX_POLL_SECONDS = 2.0, 30.0
+MIN_FINAL_POLL_SECONDS = 0.05
 
 
 MAX_POLL_DELAY_SECONDS = 60.0  # a later poll means that polling had stopped
@@ -47,14 +48,19 @@ class HoldProgress:
     @property
     def next_poll_seconds(self) -> float:
         """The delay until the next poll. Polls are evenly spaced, with the last at the end of the hold time."""
-        interval = min(max(self.required.total_seconds() / POLLS_PER_HOLD, MIN_POLL_SECONDS), MAX_POLL_SECONDS)
+        even_interval = self.required.total_seconds() / POLLS_PER_HOLD
+        interval = min(max(even_interval, MIN_POLL_SECONDS), MAX_POLL_SECONDS)
+        if self.passing_since is None:
+            return interval
         seconds_left = (self.required - self.passed_for).total_seconds()
-        return max(0.05, min(interval, seconds_left)) if self.passing_since else interval
+        return max(MIN_FINAL_POLL_SECONDS, min(interval, seconds_left))
 
     def will_time_out(self, started_at: datetime, timeout: timedelta) -> bool:
         """Return True if the step will time out before the hold time can be reached."""
         slack = timedelta(seconds=self.next_poll_seconds)
-        return (self.completes_at or self.polled_at + self.required) > started_at + timeout + self.unobserved + slack
+        deadline = started_at + timeout + self.unobserved + slack
+        earliest_completion = self.completes_at or (self.polled_at + self.required)
+        return earliest_completion > deadline
 
     def as_row(self) -> StoredHold:
         """Serialize for `Step.hold_progress`."""
@@ -71,25 +77,28 @@ def parse_progress(stored: StoredHold | None) -> HoldProgress | None:
     if not stored:
         return None
     return HoldProgress(
-        timedelta(seconds=stored["needed_seconds"]),
-        datetime.fromisoformat(stored["looked_at"]),
-        datetime.fromisoformat(stored["since"]) if stored["since"] else None,
-        timedelta(seconds=stored["lost_seconds"]),
+        required=timedelta(seconds=stored["needed_seconds"]),
+        polled_at=datetime.fromisoformat(stored["looked_at"]),
+        passing_since=datetime.fromisoformat(stored["since"]) if stored["since"] else None,
+        unobserved=timedelta(seconds=stored["lost_seconds"]),
     )
 
 
 def apply_poll(previous: HoldProgress | None, passing: bool | None, now: datetime, required: timedelta) -> HoldProgress:
     """Return the progress after one more poll. `passing` is None if the source was unreadable."""
     if previous is None:
-        return HoldProgress(required, now, now if passing else None)
+        return HoldProgress(required, polled_at=now, passing_since=now if passing else None)
+
     elapsed = now - previous.polled_at
     # `elapsed` is negative if the clock was set back.
     on_schedule = 0 <= elapsed.total_seconds() <= MAX_POLL_DELAY_SECONDS + previous.next_poll_seconds
-    gap = timedelta() if on_schedule else elapsed
-    updated = replace(previous, polled_at=now, unobserved=previous.unobserved + gap)
+    unpolled_time = timedelta() if on_schedule else elapsed
+    updated = replace(previous, polled_at=now, unobserved=previous.unobserved + unpolled_time)
+
     if passing is False:
         return replace(updated, passing_since=None)
     if previous.passing_since is None:
         return replace(updated, passing_since=now if passing else None)
     # Move the start forward, so that unreadable or unpolled time does not count as passing.
-    return replace(updated, passing_since=previous.passing_since + (elapsed if passing is None else gap))
+    uncounted_time = elapsed if passing is None else unpolled_time
+    return replace(updated, passing_since=previous.passing_since + uncounted_time)

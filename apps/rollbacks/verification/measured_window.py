@@ -21,13 +21,17 @@ CLOCK_TOLERANCE = timedelta(seconds=2)
 
 
 def get_last_change_at(planned_steps: Mapping[int, PlannedStep], steps: Iterable[Step]) -> datetime | None:
-    """Return when the run's last change was verified, or None if it has changed nothing."""
-    finished_steps = [step for step in steps if step.finished_at and step.state != StepState.SKIPPED]
-    automated_times = [
-        step.finished_at for step in finished_steps if planned_steps[step.position].mutating_connection_id
-    ]
-    manual_times = [step.finished_at for step in finished_steps if step.kind == "human"]
-    return max(filter(None, automated_times or manual_times), default=None)
+    """Return when the run's last automated change finished, else its last manual step, or None if it had neither."""
+    automated_times = []
+    manual_times = []
+    for step in steps:
+        if step.finished_at is None or step.state == StepState.SKIPPED:
+            continue
+        if planned_steps[step.position].mutating_connection_id:
+            automated_times.append(step.finished_at)
+        if step.kind == "human":
+            manual_times.append(step.finished_at)
+    return max(automated_times or manual_times, default=None)
 
 
 def is_windowed(planned_step: PlannedStep) -> bool:
@@ -49,11 +53,9 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
         if window_minutes < _get_min_window(planned_step):
             break
         check_result = _query_window(planned_step, access, window_minutes)
-        overlap_minutes = (
-            _get_overlap_minutes(check_result, window_minutes, since, now)
-            if planned_step.spec["check"]["unit"] != LATEST_BUILD_UNIT
-            else 0.0
-        )
+        if planned_step.spec["check"]["unit"] == LATEST_BUILD_UNIT:
+            return check_result  # it scores only the latest build, so earlier data in the window has no effect
+        overlap_minutes = _get_overlap_minutes(check_result, window_minutes, since, now)
         if check_result.value is None or overlap_minutes <= 0:
             return check_result
         window_minutes -= math.ceil(overlap_minutes)
@@ -75,4 +77,7 @@ def _query_window(planned_step: PlannedStep, access: ConnectionConfig, window_mi
 def _get_overlap_minutes(check_result: CheckResult, window_minutes: float, since: datetime, now: datetime) -> float:
     """Return how far the measurement extends to before the change, since sources round and lag."""
     actual_window = timedelta(seconds=check_result.window_seconds or window_minutes * 60)
-    return (since - CLOCK_TOLERANCE - ((check_result.as_of or now) - actual_window)).total_seconds() / 60
+    window_end = check_result.as_of or now
+    window_start = window_end - actual_window
+    overlap = since - CLOCK_TOLERANCE - window_start
+    return overlap.total_seconds() / 60
