@@ -117,18 +117,18 @@ class SchemaVerdict:
     def compatibility(self) -> Compatibility:
         """The worst compatibility among the migrations and changes. A known incompatibility outranks missing facts."""
         levels = {migration.fit for migration in self.migrations}
-        if self.breaking_changes:
-            levels.add(Compatibility.NEEDS_STEP)
-        for level in (Compatibility.BLOCKED, Compatibility.NEEDS_STEP):
-            if level in levels:
-                return level
+        if Compatibility.BLOCKED in levels:
+            return Compatibility.BLOCKED
+        if Compatibility.NEEDS_STEP in levels or self.breaking_changes:
+            return Compatibility.NEEDS_STEP
         return Compatibility.UNKNOWN if self.unknown_reason else Compatibility.SAFE
 
     @property
     def is_satisfied(self) -> bool:
         """Whether no known incompatibility remains.
 
-        A database step is taken to reverse the reported migrations. Nothing links it to a change in the catalogue.
+        A database step is assumed to reverse the reported migrations, but not a breaking change that was found in the
+        database catalogue, because nothing links a step to such a change.
         """
         return not self.breaking_changes and not self._has_unreversed_migrations
 
@@ -148,7 +148,9 @@ class SchemaVerdict:
     @property
     def has_evidence(self) -> bool:
         """Whether the verdict rests on a catalogue, on a reported migration, or on every release reporting none."""
-        return bool(self.evidence or self.migrations) or not (self.unknown_reason or self.is_target_live)
+        if self.evidence or self.migrations:
+            return True
+        return not self.unknown_reason and not self.is_target_live
 
     @property
     def findings(self) -> list[Finding]:
@@ -180,7 +182,8 @@ class SchemaVerdict:
             sentences += [f"{self.target} may fail against the current schema.", change_details]
             if self.steps:
                 sentences.append(f"Check that this is resolved when {self._describe_steps()}.")
-        return " ".join(filter(None, [*sentences, self.unknown_reason]))
+        sentences.append(self.unknown_reason)
+        return " ".join(sentence for sentence in sentences if sentence)
 
     def _describe_steps(self) -> str:
         positions = join_names([str(step) for step in self.steps], "and")
@@ -191,19 +194,14 @@ class SchemaVerdict:
     def _explain_breaking_migrations(self) -> str:
         if not self._list_breaking_migration_ids():
             return ""
+        problem = f"{self.target} is incompatible with {self._format_breaking_migrations()}"
         if self.steps:
-            return (
-                f"{self.target} is incompatible with {self._format_breaking_migrations()}, "
-                f"but {self._describe_steps()}."
-            )
+            return f"{problem}, but {self._describe_steps()}."
         if self.compatibility == Compatibility.NEEDS_STEP:
-            return (
-                f"{self.target} is incompatible with {self._format_breaking_migrations()}. The schema change "
-                "is reversible, but this plan does not reverse it."
-            )
+            return f"{problem}. The schema change is reversible, but this plan does not reverse it."
         return (
-            f"{self.target} is incompatible with {self._format_breaking_migrations()}. The schema change is "
-            "irreversible. Write a compensating migration, or select a playbook that restores the database."
+            f"{problem}. The schema change is irreversible. Write a compensating migration, or select a playbook that "
+            "restores the database."
         )
 
     @property
@@ -223,10 +221,11 @@ class SchemaVerdict:
 
     def _format_breaking_migrations(self) -> str:
         breaking_ids = self._list_breaking_migration_ids()
-        return f"migration{'' if len(breaking_ids) == 1 else 's'} {format_names(breaking_ids)}"
+        noun = "migration" if len(breaking_ids) == 1 else "migrations"
+        return f"{noun} {format_names(breaking_ids)}"
 
     def as_json(self, *, max_changes: int | None = MAX_PLANNED_CHANGES) -> SchemaVerdictSpec:
-        """Serialize the verdict for the plan and the API. It holds no time, so that it cannot change a plan's hash."""
+        """Serialize the verdict for the plan and the API. Timestamps are omitted to keep the plan's hash stable."""
         spec: SchemaVerdictSpec = {
             "fit": str(self.compatibility),
             "met": self.is_satisfied,
@@ -249,9 +248,14 @@ def get_plan_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
     """
     if "schema" in plan:
         return plan["schema"].copy()
-    if plan["kind"] != "rollback" or any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
+    if plan["kind"] != "rollback":
         return None
-    target, previous = plan["target"], plan["previous"]
+    # Older plans mention a newer migration only in "stays", their list of what is not reverted.
+    if any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
+        return None
+
+    target = plan["target"]
+    previous = plan["previous"]
     if previous and previous["id"] == target["id"]:
         return SchemaVerdict(target["version"], is_target_live=True).as_json()
     reason = "Migrations were not reported for every release since then."
@@ -267,16 +271,17 @@ def assess_target(target: Deployment, live: Deployment | None) -> SchemaVerdict:
 
 
 def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> dict[UUID, SchemaVerdict]:
-    """Like `assess_target` for several targets of one environment, keyed by primary key, in as many queries."""
+    """Return the schema verdicts of several targets in one environment, by target ID, with no query per target."""
     if live is None:
         reason = "The live release is unknown."
         return {target.pk: SchemaVerdict(target.version, unknown_reason=reason) for target in targets}
     if not targets:
         return {}
-    releases = _list_releases_since(min(target.deployed_at for target in targets), live)
-    # Putting the same code live again cannot make it fit the schema any less.
-    other_code = [target for target in targets if target != live and not target.has_same_release(live)]
-    evidence = load_evidence(other_code, live) if other_code else {}
+    earliest_deployed_at = min(target.deployed_at for target in targets)
+    releases = _list_releases_since(earliest_deployed_at, live)
+    # A target that runs the live code is as compatible as the live release, so it needs no evidence.
+    targets_with_other_code = [target for target in targets if target != live and not target.has_same_release(live)]
+    evidence = load_evidence(targets_with_other_code, live) if targets_with_other_code else {}
     return {target.pk: _build_verdict(target, live, releases, evidence.get(target.pk)) for target in targets}
 
 
@@ -290,22 +295,22 @@ def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:
 
 
 def predict_database_steps(definition: Definition) -> tuple[int, ...]:
-    """Like `find_database_steps` for an unplanned playbook, based on what its steps can do."""
-    return tuple(
-        position
-        for position, step in enumerate(definition.steps, start=1)
-        if isinstance(step, ActionStep)
-        and any(
-            _changes_database(step.role, step.action, str(offer.action.risk))
-            for offer in get_installed_catalogue().get_actions(step.use)
-        )
-    )
+    """Return the positions of the playbook's steps that can change the database with any installed provider."""
+    positions = []
+    for position, step in enumerate(definition.steps, start=1):
+        if not isinstance(step, ActionStep):
+            continue
+        offers = get_installed_catalogue().get_actions(step.use)
+        if any(_changes_database(step.role, step.action, str(offer.action.risk)) for offer in offers):
+            positions.append(position)
+    return tuple(positions)
 
 
 def _changes_database(role: str, action: str, risk: str) -> bool:
-    """The role matters, because `is_restore` also matches actions such as `flags.restore_targeting`."""
+    """Return whether the action changes or restores the database."""
     if action in AVAILABILITY_ACTIONS:
         return False
+    # The role matters, because `is_restore` also matches actions such as `flags.restore_targeting`.
     return role in ("database", "backend") and is_restore(role, action, risk)
 
 
@@ -320,12 +325,18 @@ def _list_releases_since(since: datetime, live: Deployment) -> list[Deployment]:
 def _build_verdict(
     target: Deployment, live: Deployment, releases: Sequence[Deployment], evidence: CatalogueEvidence | None
 ) -> SchemaVerdict:
+    """Return the verdict on rolling back from `live` to `target`.
+
+    It is unknown if the catalogue `evidence` has a gap or, without evidence, if a release has no migration report.
+    """
     # A release with the target's timestamp may be the later one, as in an import that has only dates.
     later_releases = [
         release for release in releases if release != target and release.deployed_at >= target.deployed_at
     ]
-    verdict = SchemaVerdict(target.version, _collect_migrations(later_releases, target), is_target_live=target == live)
-    if verdict.is_target_live:
+    migrations = _collect_migrations(later_releases, target)
+    is_target_live = target == live
+    verdict = SchemaVerdict(target.version, migrations, is_target_live=is_target_live)
+    if is_target_live:
         return verdict
     if evidence:
         unknown_reason = evidence.gap.describe(target.version) if evidence.gap else ""
@@ -339,7 +350,9 @@ def _build_verdict(
 
 def _collect_migrations(releases: Iterable[Deployment], target: Deployment) -> tuple[AppliedMigration, ...]:
     """Return each migration once, attributed to the first release that had it. The target's own are excluded."""
-    target_migration_ids, migrations_by_id = {migration["id"] for migration in target.migrations}, {}
+    target_migration_ids = {migration["id"] for migration in target.migrations}
+    migrations_by_id = {}
+    # Releases come latest first, so the earliest one overwrites the others. `reversed` puts migrations in that order.
     for release in releases:
         for migration in reversed(release.migrations):
             migrations_by_id[migration["id"]] = AppliedMigration(
@@ -360,7 +373,9 @@ def add_tracking_issue_step(
     """Append a step that opens an issue for the compensating migration, if one is needed and can be opened."""
     breaking = [migration for migration in migrations if migration.fit != Compatibility.SAFE]
     has_issue_step = any(isinstance(step, ActionStep) and step.use == CREATE_ISSUE_ACTION for step in definition.steps)
-    if definition.kind != PlaybookKind.ROLLBACK or not breaking or has_issue_step or predict_database_steps(definition):
+    if definition.kind != PlaybookKind.ROLLBACK or not breaking:
+        return definition
+    if has_issue_step or predict_database_steps(definition):  # the playbook already deals with the migrations
         return definition
     if not _can_create_issue(environment):
         return definition
@@ -368,12 +383,12 @@ def add_tracking_issue_step(
 
 
 def _can_create_issue(environment: Environment) -> bool:
-    role = CREATE_ISSUE_ACTION.partition(".")[0]
+    role, _, _action = CREATE_ISSUE_ACTION.partition(".")
     binding = environment.connections.filter(role=role).select_related("connection").first()
-    return binding is not None and any(
-        offer.provider == binding.connection.provider
-        for offer in get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
-    )
+    if binding is None:
+        return False
+    offers = get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
+    return any(offer.provider == binding.connection.provider for offer in offers)
 
 
 def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:

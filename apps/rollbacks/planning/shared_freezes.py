@@ -31,22 +31,12 @@ def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: 
         return []
     planned_steps = load_planned_steps(rollback)
     remaining_positions = sorted(step.position for step in steps if not step.is_finished)
-    position = next(
-        (
-            candidate
-            for candidate in remaining_positions
-            if planned_steps[candidate].mutating_connection_id in frozen_connection_ids
-        ),
-        None,
-    )
-    if position is None:
-        return []
-    return [
-        FrozenStep(position, shared_hold)
-        for shared_hold in find_blocks_in_environment(
-            rollback.environment, [planned_steps[position].mutating_connection_id]
-        )
-    ]
+    for position in remaining_positions:
+        connection_id = planned_steps[position].mutating_connection_id
+        if connection_id in frozen_connection_ids:
+            blocks = find_blocks_in_environment(rollback.environment, [connection_id])
+            return [FrozenStep(position, block) for block in blocks]
+    return []
 
 
 def get_pending_connection_ids(rollback: Rollback, steps: Iterable[Step]) -> frozenset[str]:

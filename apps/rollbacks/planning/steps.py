@@ -37,7 +37,7 @@ from apps.rollbacks.planning.plan_types import (
     TimingFields,
 )
 from apps.rollbacks.planning.provider_state import PartReading
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider, Risk, find_action
+from rollback_portal.sdk.contract import Action, ActionCall, ConnectionConfig, Provider, Risk, find_action
 from rollback_portal.sdk.network import egress_policy
 
 OPTIONAL_STEP_FIELDS: Final = ("if_it_fails", "turns_on", "turns_off")  # included only when set
@@ -79,8 +79,9 @@ def plan_step(
             base[name] = value
     if step.losses:
         base["losses"] = [render_loss(loss.text, values) for loss in step.losses]
+
     if isinstance(step, CheckStep):
-        if step.check.use:
+        if step.check.use:  # `use` names a provider's check
             return _plan_provider_check(step, base, context)
         return {**base, "kind": "check", "check": _plan_url_check(step, context), **_get_check_timings(step)}
     if isinstance(step, HumanStep):
@@ -94,10 +95,14 @@ def plan_step(
 
 def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContext) -> StepSpec:
     """Return a manual step's plan entry, with its risk, changes and expected result if the playbook defines them."""
-    # A release may have no recorded commit. A blank shows that; an empty argument would change the command.
-    commits = ("release.commit", "previous.commit", "target.commit")
-    blanks = {name: f"<{PLACEHOLDER_LABELS[name]}>" for name in commits if context.values.get(name) == ""}
-    context = replace(context, values={**context.values, **blanks})
+    # If a release has no recorded commit, show "<label>" for the operator to fill in. Substituting an empty string
+    # would change the meaning of a command in the instructions.
+    values = dict(context.values)
+    for name in ("release.commit", "previous.commit", "target.commit"):
+        if values.get(name) == "":
+            values[name] = f"<{PLACEHOLDER_LABELS[name]}>"
+    context = replace(context, values=values)
+
     spec: StepSpec = {
         **base,
         "kind": "human",
@@ -172,13 +177,16 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
 
 
 def _get_check_timings(step: CheckStep) -> TimingFields:
+    """Return the check's typical duration, its timeout and, if it must keep passing, for how long."""
     within_seconds = step.check.within_seconds
     hold_seconds = step.check.holds_minutes * 60
-    if step.check.failing_percent is not None:
+    if step.check.failing_percent is not None:  # an error rate has to be measured over a period
         hold_seconds = max(hold_seconds, MIN_HOLD_SECONDS)
+    default_seconds = min(DEFAULT_CHECK_SECONDS, within_seconds) + hold_seconds
+    timeout_seconds = step.gives_up_seconds or within_seconds
     timings: TimingFields = {
-        "usual_seconds": step.usual_seconds or min(DEFAULT_CHECK_SECONDS, within_seconds) + hold_seconds,
-        "gives_up_seconds": (step.gives_up_seconds or within_seconds) + hold_seconds,
+        "usual_seconds": step.usual_seconds or default_seconds,
+        "gives_up_seconds": timeout_seconds + hold_seconds,
     }
     if hold_seconds:
         timings["holds_seconds"] = hold_seconds
@@ -208,12 +216,44 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
             f"{provider.name} does not support “{step.action}” in the {step.role} role. "
             "Select another playbook or connection."
         )
+
     parameters = context.render(step.parameters)
-    parts = [str(part) for part in parameters.get(action.parts_of) or []] if action.parts_of else [""]
-    spec: StepSpec = {
+    parts = [""]  # an action that is not split into parts has a single unnamed one
+    if action.parts_of:  # the name of the parameter that lists the parts
+        part_values = parameters.get(action.parts_of) or []
+        parts = [str(part) for part in part_values]
+    provider_fields = _serialize_connection(step.role, provider, connection)
+    spec = _build_action_spec(step, action, base, provider_fields, parts)
+    _set_parameters(step, spec, parameters, context.values)
+
+    is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
+    withheld_reason = credentials.get_withheld_reason(connection)
+    if not withheld_reason:
+        access = _load_config(connection, base["position"])
+    elif is_optional:  # plan the step without credentials, and skip its readings
+        access = credentials.build_config(connection, {})
+    else:
+        raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
+
+    for part in parts:
+        call = ActionCall(step.action, parameters, part)
+        if problems := provider.validate_action(call):
+            raise context.build_error(problems[0])
+        if seconds := provider.call_seconds(access, call):
+            spec["call_seconds"] = max(seconds, spec.get("call_seconds", 0))
+        readings.append(PartReading(spec, provider, access, call, skip_reason=withheld_reason))
+    return spec
+
+
+def _build_action_spec(
+    step: ActionStep, action: Action, base: BaseStepFields, provider_fields: ProviderFields, parts: list[str]
+) -> StepSpec:
+    """Return an action's plan entry without its parameters."""
+    deploys_release = action.changes_release and step.role in RELEASING_ROLES
+    return {
         **base,
         "kind": "action",
-        **_serialize_connection(step.role, provider, connection),
+        **provider_fields,
         "action": step.action,
         "parts": parts,
         "risk": str(action.risk),
@@ -224,27 +264,14 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         "gives_up_seconds": step.gives_up_seconds or action.timeout_seconds,
         "undo": action.undo,
         "serves_traffic": action.serves_traffic,
-        "changes_release": action.serves_traffic or (action.changes_release and step.role in RELEASING_ROLES),
+        "changes_release": action.serves_traffic or deploys_release,
         "lost": action.lost,
         "interruptible": action.interruptible,
+        # Filled in when each part is observed: its data loss preview, its current state and its undo call.
         "airlock": {},
         "baseline": {},
         "compensation": {},
     }
-    _set_parameters(step, spec, parameters, context.values)
-    is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
-    withheld_reason = credentials.get_withheld_reason(connection)
-    if withheld_reason and not is_optional:
-        raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
-    access = credentials.build_config(connection, {}) if withheld_reason else _load_config(connection, base["position"])
-    for part in parts:
-        call = ActionCall(step.action, parameters, part)
-        if problems := provider.validate_action(call):
-            raise context.build_error(problems[0])
-        if seconds := provider.call_seconds(access, call):
-            spec["call_seconds"] = max(seconds, spec.get("call_seconds", 0))
-        readings.append(PartReading(spec, provider, access, call, skip_reason=withheld_reason))
-    return spec
 
 
 def _load_config(connection: Connection, position: int) -> ConnectionConfig:
@@ -261,7 +288,7 @@ def _build_credentials_error(connection: Connection, position: int, reason: str,
 def _set_parameters(
     step: ActionStep, spec: StepSpec, parameters: dict[str, object], values: Mapping[str, object]
 ) -> None:
-    """A message is approved as a template and rendered when sent. All other parameters are approved verbatim."""
+    """Store the step's rendered `parameters` in `spec`. For a message, store its template, to be rendered when sent."""
     if not step.is_message:
         spec["parameters"] = parameters
         return
@@ -295,8 +322,10 @@ def _require_connection(role: str, context: StepContext) -> Connection:
             field="playbook",
         )
     connection = binding.connection
-    if connection.runner_id is None and (reason := registry.get_provider(connection.provider).get_runner_requirement()):
-        raise context.build_error(reason)
+    if connection.runner_id is None:
+        runner_requirement = registry.get_provider(connection.provider).get_runner_requirement()
+        if runner_requirement:
+            raise context.build_error(runner_requirement)
     return connection
 
 

@@ -33,18 +33,21 @@ def require_available_target(
     A roll-forward is exempt, because its target may still be built. A `reason` overrides a missing image: that is a
     stored result, and the image may be cached on the host or have been pushed again.
     """
-    if kind != "rollback" or not any(step.get("serves_traffic") for step in steps):
+    switches_traffic = any(step.get("serves_traffic") for step in steps)
+    if kind != "rollback" or not switches_traffic:
         return
     usable, explanation = candidates.check_availability(target, fetch_host_report(environment))
-    if usable is False:
+    if usable is False:  # None means unknown
         raise InvalidInputError(
             f"{target.version} is no longer available. {explanation} No approval was requested and nothing was "
             "changed. Select another release.",
             field="target",
             code="target_gone",
         )
+    if reason:
+        return
     report = target.image_report
-    if report and report.state == ImageState.MISSING and not reason:
+    if report and report.state == ImageState.MISSING:
         raise InvalidInputError(
             f"{target.version} is no longer available. {report.summary} No approval was requested and nothing was "
             "changed. Select another release or, if the image is cached or has been pushed again, enter a reason for "
@@ -56,7 +59,10 @@ def require_available_target(
 
 def require_reason_for_verdict(target: Deployment, reason: str, *, by: Person) -> None:
     """Raise `InvalidInputError` if a release that was rolled back or is known bad is chosen without a reason."""
-    if not reason and (verdict := get_verdict(target)):
+    if reason:
+        return
+    verdict = get_verdict(target)
+    if verdict:
         raise InvalidInputError(
             (
                 f"{_describe_verdict(target, verdict, by)} No approval was requested. Enter a reason for "
@@ -77,7 +83,10 @@ def list_target_warnings(
 ) -> list[Finding]:
     """Return findings for approvers about the target and the live release."""
     warnings = []
-    if target != previous and (verdict := get_verdict(target)):
+    is_rollback = kind == "rollback"
+    changes_deployment = target != previous
+    verdict = get_verdict(target) if changes_deployment else None
+    if verdict:
         notice = _describe_verdict(target, verdict, by)
         warnings.append(f"{notice} Reason for selecting it: {reason}" if reason else notice)
     if is_configuration_only(target, previous, kind):
@@ -85,12 +94,14 @@ def list_target_warnings(
             f"Configuration-only rollback: the target runs the same code as {previous}, which it replaces. It will not "
             "fix a fault in that code."
         )
-    warnings += _list_host_warnings(environment, target, is_rollback=kind == "rollback")
+    warnings += _list_host_warnings(environment, target, is_rollback=is_rollback)
     if stuck := environment.stuck_release:
         warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
-    warnings += [f"The live release could not be confirmed. {doubt}" for doubt in get_live_status(environment).warnings]
+    for warning in get_live_status(environment).warnings:
+        warnings.append(f"The live release could not be confirmed. {warning}")
+
     findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
-    if kind == "rollback" and target != previous:
+    if is_rollback and changes_deployment:
         findings += _describe_target(environment, target, previous)
         findings += _describe_images(target, reason)
     return findings
@@ -102,7 +113,8 @@ def _list_host_warnings(environment: Environment, target: Deployment, *, is_roll
         return []
     warnings = []
     hosted_release = hosting.find(target)
-    if is_rollback and hosted_release and hosted_release.served_production is False:
+    has_never_served = hosted_release is not None and hosted_release.served_production is False
+    if is_rollback and has_never_served:
         warnings.append(f"{hosting.host} reports that {target.version} has never served live traffic.")
     if is_rollback and hosting.rejects_as_target(target.reference):
         warnings.append(
@@ -126,15 +138,16 @@ def _describe_images(target: Deployment, reason: str) -> list[Finding]:
 
 
 def _describe_target(environment: Environment, target: Deployment, previous: Deployment | None) -> list[Finding]:
-    """Return findings with the target's status and, if it is old, its age. A verdict has its own warning."""
+    """Return findings with the target's status and, if it is old, its age."""
     findings: list[Finding] = []
     eligibility = get_eligibility(target)
-    if eligibility.status not in VERDICT_STATUSES:
+    if eligibility.status not in VERDICT_STATUSES:  # a rolled-back or known-bad target has a separate warning
         level = "ok" if eligibility.is_known_good else "warning"
         text = f"Target {target.version}: {eligibility.reason}"
         findings.append({"level": level, "code": f"{TARGET_FINDING_PREFIX}{eligibility.status}", "text": text})
     # The dry run of a past incident replaces a release that is no longer live, so today's age says nothing about it.
-    if previous == environment.live and (staleness := describe_staleness(target)):
+    staleness = describe_staleness(target) if previous == environment.live else ""
+    if staleness:
         text = f"{staleness} Check that it still works with the current data and dependencies."
         findings.append({"level": "warning", "code": f"{TARGET_FINDING_PREFIX}stale", "text": text})
     return findings

@@ -28,6 +28,7 @@ DATA_ROLES = frozenset({"database", "backend"})  # roles that store data
 FLAG_STATE_BY_ACTION = {"flags_off": "off", "flags_on": "on"}
 MAX_TITLE_LENGTH = 300  # of `ApprovalRequest.title`
 MAX_NAMED_ENVIRONMENTS = 6
+TITLE_COMMIT_LENGTH = 12
 
 
 @dataclass(frozen=True)
@@ -83,6 +84,7 @@ def _append_suffix(text: str, suffix: str) -> str:
 
 
 def _build_action_title(plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
+    """Name the plan after its most serious effect, or else after its playbook."""
     service = plan["service"]["slug"]
     action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
     return (
@@ -102,9 +104,11 @@ def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
     """Name a restore after its point in time, and any other data overwrite after its step."""
     destructive_steps = [step for step in steps if overwrites_data(step)]
     for step in destructive_steps:
+        # "airlock" holds each part's data loss preview. Data is lost from the point in time that is restored.
         for preview in step.get("airlock", {}).values():
             if preview["lost_from"]:
-                restore_time = _format_time(datetime.fromisoformat(preview["lost_from"]).astimezone(zone))
+                restore_point = datetime.fromisoformat(preview["lost_from"])
+                restore_time = _format_time(restore_point.astimezone(zone))
                 return Title(f"Restore {service} data to {restore_time}", f"restore to {restore_time}")
     if not destructive_steps:
         return None
@@ -119,17 +123,20 @@ def _build_gitops_title(service: str, steps: Steps) -> Title | None:
 def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
     """Name the version that goes live, if an automated or manual step deploys it."""
     target = plan["target"]
-    if not any(
-        step.get("serves_traffic") or (can_change_release(step) and _mentions_target(step, target))
-        for step in plan["steps"]
-    ):
+    if not any(_deploys_target(step, target) for step in plan["steps"]):
         return None
+    destination = target["version"]
     if plan["kind"] == "forward":
-        return Title(f"Roll {service} forward to {target['version']}", f"roll-forward to {target['version']}")
+        return Title(f"Roll {service} forward to {destination}", f"roll-forward to {destination}")
     if plan.get("configuration_only"):
-        destination = f"{target['version']} (configuration only)"
-        return Title(f"Roll back {service} to {destination}", f"rollback to {destination}")
-    return Title(f"Roll back {service} to {target['version']}", f"rollback to {target['version']}")
+        destination += " (configuration only)"
+    return Title(f"Roll back {service} to {destination}", f"rollback to {destination}")
+
+
+def _deploys_target(step: StepSpec, target: DeploymentRef) -> bool:
+    if step.get("serves_traffic"):
+        return True
+    return can_change_release(step) and _mentions_target(step, target)
 
 
 def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> Title | None:
@@ -145,10 +152,13 @@ def _build_code_title(service: str, steps: Steps) -> Title | None:
     for step in steps:
         parameters = step["parameters"]
         if step["action"] == "reset_branch":
-            commit = str(parameters["commit"])[:12]
+            commit = str(parameters["commit"])[:TITLE_COMMIT_LENGTH]
             return Title(f"Reset the {service} branch to {commit}", f"reset to {commit}")
-        if pull_request := parameters.get("reverts") or parameters.get("pull_request"):
-            number = (re.findall(r"\d+", str(pull_request)) or [pull_request])[-1]
+        pull_request = parameters.get("reverts") or parameters.get("pull_request")
+        if pull_request:
+            # The value may be a URL, in which the last number identifies the pull request.
+            numbers = re.findall(r"\d+", str(pull_request))
+            number = numbers[-1] if numbers else pull_request
             return Title(f"Revert #{number} on {service}", f"revert of #{number}")
     return None
 
@@ -160,7 +170,8 @@ def _build_deployment_title(service: str, steps: Steps, playbook_name: str) -> T
 
 def _build_flags_title(service: str, steps: Steps) -> Title | None:
     for step in steps:
-        if step["action"] in FLAG_STATE_BY_ACTION and (flags := step["parts"]):
+        if step["action"] in FLAG_STATE_BY_ACTION and step["parts"]:
+            flags = step["parts"]
             flags_text = f"flag {flags[0]}" if len(flags) == 1 else f"{len(flags)} flags"
             flag_state = FLAG_STATE_BY_ACTION[step["action"]]
             return Title(f"Turn {flag_state} {flags_text} on {service}", f"turning {flag_state} {flags_text}")
@@ -173,8 +184,10 @@ def _build_cache_title(service: str, steps: Steps) -> Title | None:
 
 
 def _format_time(local_time: datetime) -> str:
-    zone_name = f"{local_time:%Z}"  # a zone without an abbreviation is an offset
-    return f"{local_time.day} {local_time:%b %Y, %H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
+    zone_name = f"{local_time:%Z}"
+    if not zone_name or zone_name.startswith(("+", "-")):  # a zone without an abbreviation is an offset
+        zone_name = f"UTC{zone_name}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
 
 
 def can_change_release(step: StepSpec) -> bool:
@@ -185,10 +198,13 @@ def can_change_release(step: StepSpec) -> bool:
 def _mentions_target(step: StepSpec, target: DeploymentRef) -> bool:
     """Return True if the step refers to the target by reference, version or commit."""
     step_text = json.dumps([step.get("parameters"), step.get("instructions")], ensure_ascii=False)
-    identifiers = [target["reference"], target["version"], target["commit"]]
-    if any(name and re.search(rf"(?<![\w.-]){re.escape(name)}(?![\w-]|\.\d)", step_text) for name in identifiers):
-        return True
-    commit = target["commit"][:SHORT_COMMIT_LENGTH].lower()  # abbreviations vary in length
-    return len(commit) == SHORT_COMMIT_LENGTH and bool(
-        re.search(rf"\b{re.escape(commit)}[0-9a-f]*\b", step_text.lower())
-    )
+    for identifier in (target["reference"], target["version"], target["commit"]):
+        # Match only the whole identifier, so that "v1.2" is not found in "v1.2.3" or "v1.2-rc".
+        if identifier and re.search(rf"(?<![\w.-]){re.escape(identifier)}(?![\w-]|\.\d)", step_text):
+            return True
+
+    # Commit abbreviations vary in length, so match any hash that starts with the shortest one.
+    short_commit = target["commit"][:SHORT_COMMIT_LENGTH].lower()
+    if len(short_commit) != SHORT_COMMIT_LENGTH:
+        return False
+    return re.search(rf"\b{re.escape(short_commit)}[0-9a-f]*\b", step_text.lower()) is not None

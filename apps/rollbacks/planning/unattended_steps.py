@@ -27,22 +27,30 @@ class DrillSteps:
 
         Follow-up checks are dropped too, because the target is no longer live when they would run.
         """
-        steps, omitted = [], []
+        steps = []
+        omitted = []
         for step in definition.steps:
             if reason := self._get_omission_reason(step):
                 omitted.append(OmittedStep(step.name, reason))
             else:
                 steps.append(step)
-        return StepSelection(replace(definition, steps=tuple(steps), verification=(), if_it_fails=""), omitted)
+        drill_definition = replace(definition, steps=tuple(steps), verification=(), if_it_fails="")
+        return StepSelection(drill_definition, omitted)
 
     def has_lasting_effect(self, step: Step) -> bool:
-        """Return True if nothing reverts the step's change. A cleared cache fills again by itself."""
-        if not isinstance(step, ActionStep) or step.turns_on or step.turns_off:
+        """Return True if nothing reverts the step's change."""
+        is_toggle = step.turns_on or step.turns_off  # the playbook's own cleanup step reverts a toggle
+        if not isinstance(step, ActionStep) or is_toggle:
             return False
         action = self.find_action(step)
-        if action is None or action.inverse or not action.mutates:
+        if action is None or not action.mutates:
             return False
-        return step.role != CACHE_ROLE or self.providers_by_role[step.role] == GENERIC_HTTP_PROVIDER
+        if action.inverse:
+            return False
+        if step.role == CACHE_ROLE:
+            # A cleared cache fills again by itself, but the effect of a generic HTTP request is unknown.
+            return self.providers_by_role[step.role] == GENERIC_HTTP_PROVIDER
+        return True
 
     def find_action(self, step: Step) -> Action | None:
         """Return the provider's declaration of the step's action, or None if the environment cannot run one."""

@@ -36,7 +36,8 @@ class AttemptGroup:
 
     @property
     def mark(self) -> str:
-        return OUTCOMES[self.latest.state][0]
+        mark, _ = OUTCOMES[self.latest.state]
+        return mark
 
     @property
     def started_at(self) -> datetime:
@@ -46,9 +47,12 @@ class AttemptGroup:
     def title(self) -> str:
         """The attempt numbers and their outcome: "Attempts 1–5 for new-checkout: rejected"."""
         noun = "Undo attempt" if self.latest.kind == "compensate" else "Attempt"
+        if len(self.attempts) > 1:
+            noun += "s"
         numbers = format_ranges([attempt.number for attempt in self.attempts])
         part = f" for {self.latest.part}" if self.latest.part else ""
-        return f"{noun}{'s' if len(self.attempts) > 1 else ''} {numbers}{part}: {OUTCOMES[self.latest.state][1]}"
+        _, outcome = OUTCOMES[self.latest.state]
+        return f"{noun} {numbers}{part}: {outcome}"
 
 
 def group_attempts(attempts: Iterable[Attempt]) -> list[AttemptGroup]:
@@ -58,5 +62,6 @@ def group_attempts(attempts: Iterable[Attempt]) -> list[AttemptGroup]:
 
 
 def _get_identity(attempt: Attempt) -> Hashable:
-    """Messages are left out, because providers often include a request ID in them."""
-    return attempt.kind, attempt.part, attempt.state, attempt.status, attempt.cause and attempt.cause["category"]
+    """Return the key by which attempts are grouped. It omits the message, which often contains a request ID."""
+    error_category = attempt.cause["category"] if attempt.cause else None
+    return attempt.kind, attempt.part, attempt.state, attempt.status, error_category

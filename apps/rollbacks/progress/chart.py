@@ -56,7 +56,7 @@ class ChartData:
     @property
     def ends_with_reading(self) -> bool:
         """True if the last point is the current reading. A resolved incident's chart ends earlier."""
-        return bool(self.points) and self.points[-1][0] == self.readings.at
+        return _ends_at(self.points, self.readings.at)
 
 
 # When the run of an audit event sent its first request. A run can start and then send nothing.
@@ -78,42 +78,59 @@ def build_chart(
 ) -> ChartData:
     """Return an incident's chart data, with markers for the release and events. Four queries.
 
-    For `external` readers, the release is not named and markers use their external labels.
+    `suspect` is the release suspected of causing the incident. For `external` readers, it is not named and markers use
+    their external labels.
     """
-    now = min(now or timezone.now(), timezone.now())
-    until = min(now, incident.resolved_at or now)
+    current_time = timezone.now()
+    now = min(now, current_time) if now else current_time
+    until = min(now, incident.resolved_at) if incident.resolved_at else now
     go_live = get_go_live(suspect, incident.started_at) if suspect else None
     live_at = go_live.at if go_live and go_live.is_known else None
-    first_event_at = min(live_at or incident.started_at, incident.started_at)
+    first_event_at = min(live_at, incident.started_at) if live_at else incident.started_at
     since = max(first_event_at - LEAD_IN, until - MAX_CHART_SPAN)
+
     environment = incident.environment
     threshold = environment.error_limit_percent
     points = get_error_rate_series(environment, since, until)
     readings = get_chart_metrics(environment, live_at, now)
-    if live_at is None:  # there is no "before the release"
+    if live_at is None:  # without a release time, there is no baseline from before the release
         readings = replace(readings, baseline_error_percent=None, baseline_max_latency_ms=None)
-    if points and readings.at and points[-1][0] == readings.at:
+    if readings.at and _ends_at(points, readings.at):
         points[-1] = (readings.at, readings.error_percent)  # downsampling must not change the current value
+
     markers = _build_markers(incident, external)
-    if suspect and go_live and live_at and live_at >= since:
+    is_release_in_range = live_at is not None and live_at >= since
+    if suspect and go_live and is_release_in_range:
         labels = {"label": "Deployed"} if external else {"label": suspect.version, "rest": go_live.label}
         markers.insert(0, {"at": live_at, "kind": "deployed", **labels})
     return ChartData(points, markers, threshold, until, readings)
 
 
+def _ends_at(points: list[Point], time: datetime | None) -> bool:
+    if not points:
+        return False
+    last_time, _ = points[-1]
+    return last_time == time
+
+
 def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
     """Return chart markers for the latest marked events, oldest first."""
-    styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label or not external}
+    if external:
+        styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
+        time_overrides = []
+    else:
+        styles = MARKER_STYLES
+        time_overrides = [When(kind=kind, then=style.time_query) for kind, style in styles.items() if style.time_query]
+
     # Of a coordinated rollback, only the member in the charted environment can explain a change in the curve.
     other_members = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
     marked_events = Event.objects.for_incident(incident.pk).filter(kind__in=styles)
-    marked_events = marked_events.exclude(subject_id__in=other_members.values_list(Cast("pk", TextField())))
-    time_cases = [
-        When(kind=kind, then=style.time_query) for kind, style in styles.items() if style.time_query and not external
-    ]
-    marked_at = Case(*time_cases, default=F("occurred_at"), output_field=DateTimeField())
+    other_member_ids = other_members.values_list(Cast("pk", TextField()))
+    marked_events = marked_events.exclude(subject_id__in=other_member_ids)
+    marked_at = Case(*time_overrides, default=F("occurred_at"), output_field=DateTimeField())
     timed_events = marked_events.annotate(marked_at=marked_at)
     latest_events = timed_events.filter(marked_at__isnull=False).order_by("-marked_at")[:MAX_MARKERS]
+
     markers: list[dict[str, object]] = []
     for event in reversed(list(latest_events)):
         style = styles[event.kind]

@@ -23,19 +23,21 @@ MAX_HISTORY_RUNS = 50  # past runs used per environment
 def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetime, *, blocker: str) -> datetime | None:
     """Return the run's expected or actual end time, or None if it is unknown or the run did not succeed.
 
-    `blocker` is the result of `describe_blocker`.
+    `blocker` describes what blocks the run indefinitely, and is empty if nothing does.
     """
     if rollback.state in FINAL_STATES:
         return rollback.finished_at if rollback.state == RollbackState.SUCCEEDED else None
     steps = list(steps)
-    if rollback.state in STALLED_STATES or blocker or find_step_awaiting_approval(steps):
+    is_stalled = rollback.state in STALLED_STATES or bool(blocker)
+    if is_stalled or find_step_awaiting_approval(steps):
         return None
     seconds_left = 0.0
     for step in steps:
         if step.state == StepState.PENDING:
             seconds_left += step.typical_seconds
         elif step.state in STEP_IN_PROGRESS_STATES and step.started_at:
-            seconds_left += max(0.0, step.typical_seconds - (now - step.started_at).total_seconds())
+            elapsed_seconds = (now - step.started_at).total_seconds()
+            seconds_left += max(0.0, step.typical_seconds - elapsed_seconds)
     return now + timedelta(seconds=seconds_left)
 
 
@@ -43,7 +45,10 @@ def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) 
     """Describe what blocks the run indefinitely (no worker, or a freeze before a request), or return ""."""
     if not worker_count:
         return "The background worker is not running. The run cannot continue."
-    if frozen and any(step.kind == "action" and step.state in {StepState.PENDING, StepState.RUNNING} for step in steps):
+    if not frozen:
+        return ""
+    action_steps = (step for step in steps if step.kind == "action")
+    if any(step.state in {StepState.PENDING, StepState.RUNNING} for step in action_steps):
         return "The run is blocked until the rollback freeze is lifted."
     return ""
 
@@ -85,7 +90,8 @@ def get_past_durations(environment_id: UUID) -> dict[str, PastDuration]:
     seconds_by_playbook: dict[str, list[float]] = defaultdict(list)
     for run in successful_runs.select_related("revision__playbook").order_by("-proposed_at")[:MAX_HISTORY_RUNS]:
         if run.approved_at and run.finished_at:
-            seconds_by_playbook[run.revision.playbook.slug].append((run.finished_at - run.approved_at).total_seconds())
+            duration = run.finished_at - run.approved_at
+            seconds_by_playbook[run.revision.playbook.slug].append(duration.total_seconds())
     return {
         slug: PastDuration(timedelta(seconds=median(durations)), len(durations))
         for slug, durations in seconds_by_playbook.items()

@@ -31,28 +31,28 @@ class ActiveToggle:
 
 
 def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> list[ActiveToggle]:
-    """Return the run's active toggles. Runs no queries if the steps' attempts are prefetched."""
+    """Return the toggles that the run has turned on and not yet off. No queries if the attempts are prefetched."""
     if not any("turns_on" in spec for spec in plan["steps"]):
         return []
-    snapshots = _snapshot_steps(rollback, {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}, steps)
+    planned_steps = {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}
+    snapshots = _snapshot_steps(rollback, planned_steps, steps)
     steps_by_position = {step.position: step for step in steps}
     toggles = []
     for toggle_step in scheduler.list_active_toggles(snapshots):
         step_row = steps_by_position[toggle_step.position]
-        cleanup_step = next(iter(scheduler.list_cleanup_steps(toggle_step, snapshots)), None)
-        if cleanup_step:
-            since = step_row.finished_at or step_row.applied_at or step_row.started_at
-            confirmed = step_row.state == StepState.SUCCEEDED
-            toggles.append(
-                ActiveToggle(
-                    toggle_step.turns_on,
-                    confirmed,
-                    since,
-                    toggle_step.position,
-                    cleanup_step.position,
-                    cleanup_step.name,
-                )
-            )
+        cleanup_steps = scheduler.list_cleanup_steps(toggle_step, snapshots)
+        if not cleanup_steps:
+            continue
+        first_cleanup = cleanup_steps[0]
+        toggle = ActiveToggle(
+            name=toggle_step.turns_on,
+            sure=step_row.state == StepState.SUCCEEDED,
+            since=step_row.finished_at or step_row.applied_at or step_row.started_at,
+            position=toggle_step.position,
+            off_position=first_cleanup.position,
+            off_name=first_cleanup.name,
+        )
+        toggles.append(toggle)
     return toggles
 
 
@@ -73,11 +73,13 @@ def is_abandoned(rollback: Rollback, step: Step) -> bool:
         return True
     if not cleanup_positions:
         return False
-    failed = step.state == StepState.FAILED and step.on_failure not in {"continue", "ask"}
-    started_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position).exclude(
-        state=StepState.PENDING
-    )
-    return rollback.cancel_requested or (failed and started_cleanups.exists())
+    if rollback.cancel_requested:
+        return True
+
+    # A step that halted the run is abandoned once a later cleanup step has started.
+    has_halted_run = step.state == StepState.FAILED and step.on_failure not in {"continue", "ask"}
+    later_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position)
+    return has_halted_run and later_cleanups.exclude(state=StepState.PENDING).exists()
 
 
 def map_cleanup_steps(active_toggles: Iterable[ActiveToggle]) -> dict[int, str]:
@@ -100,7 +102,6 @@ def get_required_cleanup(rollback: Rollback, step: Step) -> str:
 def _snapshot_steps(
     rollback: Rollback, planned_steps: dict[int, PlannedStep], steps: Sequence[Step]
 ) -> Sequence[StepSnapshot]:
-    attempts = sorted(
-        (attempt for step in steps for attempt in step.attempts.all()), key=lambda attempt: attempt.number
-    )
+    attempts = [attempt for step in steps for attempt in step.attempts.all()]
+    attempts.sort(key=lambda attempt: attempt.number)
     return build_snapshot(rollback, planned_steps, steps, attempts, {}).steps

@@ -24,8 +24,11 @@ def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
     """Return the run ahead of a rollback that has not started, or None. One query if there is none."""
     if rollback.state not in {RollbackState.AWAITING_APPROVAL, RollbackState.QUEUED}:
         return None
-    candidates = [(is_only_monitoring(run), run) for run in list_runs_ahead(rollback)]
-    if not candidates:
+    runs = list_runs_ahead(rollback)
+    if not runs:
         return None
-    can_be_superseded, run = min(candidates, key=lambda candidate: candidate[0])
-    return RunAhead(run, estimate_recovery_at(run, run.steps.all(), now, blocker=""), can_be_superseded)
+    # A run that only monitors can be superseded, so report one that has to be waited for, if there is any.
+    blocking_runs = [run for run in runs if not is_only_monitoring(run)]
+    run = blocking_runs[0] if blocking_runs else runs[0]
+    ends_at = estimate_recovery_at(run, run.steps.all(), now, blocker="")
+    return RunAhead(run, ends_at, can_be_superseded=not blocking_runs)

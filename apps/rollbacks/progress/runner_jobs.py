@@ -19,6 +19,8 @@ from rollback_portal.sdk.runners import JobKind
 
 MAX_SHOWN_LINES = 100
 MAX_LINE_LENGTH = 400
+POLL_SECONDS = 1
+SILENT_JOB_POLL_SECONDS = 2
 
 
 @dataclass(frozen=True)
@@ -37,10 +39,12 @@ class StepJobs:
     def poll_seconds(self) -> int:
         """How often a page should check for changes, or 0 if none can come."""
         if self.expects_job:
-            return 1
-        if self.latest is None or not self.latest.is_open or self.latest.job.runner.revoked_at:
+            return POLL_SECONDS
+        if self.latest is None or not self.latest.is_open:
             return 0
-        return 2 if self.latest.is_silent else 1
+        if self.latest.job.runner.revoked_at:
+            return 0
+        return SILENT_JOB_POLL_SECONDS if self.latest.is_silent else POLL_SECONDS
 
     @property
     def needs_attention(self) -> bool:
@@ -54,18 +58,21 @@ class StepJobs:
     @property
     def shown_lines(self) -> list[tuple[int, str]]:
         """The numbered last lines of the latest job's output."""
-        first_number = max(len(self.output_lines) - MAX_SHOWN_LINES, 0) + 1
-        return [
-            (number, line if len(line) <= MAX_LINE_LENGTH else f"{line[:MAX_LINE_LENGTH]}…")
-            for number, line in enumerate(self.output_lines[-MAX_SHOWN_LINES:], first_number)
-        ]
+        hidden_count = max(len(self.output_lines) - MAX_SHOWN_LINES, 0)
+        numbered_lines = []
+        for number, line in enumerate(self.output_lines[hidden_count:], start=hidden_count + 1):
+            text = line if len(line) <= MAX_LINE_LENGTH else f"{line[:MAX_LINE_LENGTH]}…"
+            numbered_lines.append((number, text))
+        return numbered_lines
 
     def format_output(self) -> str:
         """Return the stored output of all jobs as plain text."""
-        return "\n".join(
-            "\n".join([f"[Job {number}: {summary.label}]", *summary.list_output_lines(), ""])
-            for number, summary in enumerate(self.summaries, 1)
-        )
+        lines = []
+        for number, summary in enumerate(self.summaries, start=1):
+            lines.append(f"[Job {number}: {summary.label}]")
+            lines.extend(summary.list_output_lines())
+            lines.append("")
+        return "\n".join(lines)
 
 
 def load_step_jobs(plan: PlanDocument, steps: Iterable[Step]) -> dict[int, StepJobs]:
@@ -74,11 +81,14 @@ def load_step_jobs(plan: PlanDocument, steps: Iterable[Step]) -> dict[int, StepJ
     One query, or none if there are no such steps. The steps' attempts should be prefetched.
     """
     runner_steps = [step for step in steps if _runs_on_runner(plan, step) and step.attempts.all()]
-    positions = {str(attempt.pk): step.position for step in runner_steps for attempt in step.attempts.all()}
-    jobs = list(get_visible_jobs().filter(attempt_id__in=positions).select_related("runner").order_by("pk"))
-    summaries, now = defaultdict(list), timezone.now()
+    position_by_attempt = {str(attempt.pk): step.position for step in runner_steps for attempt in step.attempts.all()}
+    jobs = list(get_visible_jobs().filter(attempt_id__in=position_by_attempt).select_related("runner").order_by("pk"))
+
+    now = timezone.now()
+    summaries = defaultdict(list)
     for job in jobs:
-        summaries[positions[job.attempt_id]].append(JobSummary(job, now))
+        position = position_by_attempt[job.attempt_id]
+        summaries[position].append(JobSummary(job, now))
     queued_ids = {job.attempt_id for job in jobs}
     return {
         step.position: StepJobs(step, summaries[step.position], _expects_job(step, queued_ids)) for step in runner_steps
@@ -89,11 +99,12 @@ def list_awaited_runners(rollback: Rollback, plan: PlanDocument, steps: Sequence
     """Return the runners that unfinished steps need and that are unavailable now."""
     if rollback.state in FINAL_STATES:
         return []
-    return list_unavailable_runners([plan["steps"][step.position - 1] for step in steps if not step.is_finished])
+    unfinished_specs = [plan["steps"][step.position - 1] for step in steps if not step.is_finished]
+    return list_unavailable_runners(unfinished_specs)
 
 
 def _runs_on_runner(plan: PlanDocument, step: Step) -> bool:
-    """Return False for a step whose HTTP requests are only routed through a runner."""
+    """Return whether a runner executes the step. Routing its HTTP requests through a runner does not count."""
     has_runner = "runner" in plan["steps"][step.position - 1]
     return has_runner and registry.get_provider(step.provider).runner_kind != JobKind.HTTP
 

@@ -21,9 +21,9 @@ STAGE_MARKS = {
 
 def list_stage_rows(rollback: Rollback) -> list[dict[str, object]]:
     """Return a row for each stage. One query, none before the run has succeeded."""
-    return (
-        [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == RollbackState.SUCCEEDED else []
-    )
+    if rollback.state != RollbackState.SUCCEEDED:
+        return []
+    return [build_stage_row(stage) for stage in rollback.stages.all()]
 
 
 def build_stage_row(stage: FollowUpStage) -> dict[str, object]:
