@@ -12,14 +12,17 @@ CHECK_PERMISSIONS = (PROPOSE, APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER)
 
 
 def may_check(person: Actor, environment: Environment) -> PermissionResult:
-    """A check uses the providers' rate limits, so read-only users may not start one."""
+    """Decide whether the person may start a check. Read-only users may not, as it uses the providers' rate limits."""
     if any(may(person, permission, environment) for permission in CHECK_PERMISSIONS):
         return ALLOWED
     return deny("Checking readiness requires permission to propose or approve a rollback, or to register deployments.")
 
 
 def may_override_gate(person: Actor, environment: Environment) -> PermissionResult:
-    """Service tokens have neither permission, so a pipeline cannot override the gate that checks it."""
+    """Decide whether the person may override the deploy gate's readiness requirement.
+
+    Service tokens have neither permission, so a pipeline cannot override the gate that checks it.
+    """
     if may(person, PROPOSE, environment) or may(person, ADMINISTER):
         return ALLOWED
     return deny("Overriding the readiness requirement needs permission to propose a rollback or to administer.")

@@ -39,8 +39,9 @@ def annotate_current_hash(rows: QuerySet[EnvironmentReadiness]) -> QuerySet[Any]
 
 def get_due_rows() -> QuerySet[EnvironmentReadiness]:
     """Return the checked environments' rows that are due for a comparison, or dated in the future by a clock jump."""
-    is_due = Q(inputs_checked_at__lt=Now() - COMPARISON_INTERVAL) | Q(inputs_checked_at__gt=Now() + COMPARISON_INTERVAL)
-    return _get_monitored_rows().filter(is_due)
+    is_overdue = Q(inputs_checked_at__lt=Now() - COMPARISON_INTERVAL)
+    is_in_future = Q(inputs_checked_at__gt=Now() + COMPARISON_INTERVAL)
+    return _get_monitored_rows().filter(is_overdue | is_in_future)
 
 
 def compare_inputs() -> int:
@@ -51,7 +52,8 @@ def compare_inputs() -> int:
     if not get_due_rows().exists():
         return 0
     row_ids = list(_get_monitored_rows().values_list("pk", flat=True))
-    return len(process_batch(row_ids, _compare_rows))
+    requested_ids = process_batch(row_ids, _compare_rows)
+    return len(requested_ids)
 
 
 def _get_monitored_rows() -> QuerySet[EnvironmentReadiness]:
@@ -62,7 +64,8 @@ def _get_monitored_rows() -> QuerySet[EnvironmentReadiness]:
 def _compare_rows(row_ids: Sequence[UUID]) -> list[UUID]:
     """Request a recheck of the changed rows that have no urgent one pending, and return their IDs. Skips locked rows.
 
-    A changed row is not confirmed, so its result turns unknown within five minutes even if the recheck is delayed.
+    A changed row keeps its old `inputs_checked_at`, so its result turns unknown within five minutes even if the
+    recheck is delayed.
     """
     rows = EnvironmentReadiness.objects.filter(pk__in=row_ids)
     unlocked = rows.select_for_update(of=("self",), no_key=True, skip_locked=True)
@@ -70,9 +73,9 @@ def _compare_rows(row_ids: Sequence[UUID]) -> list[UUID]:
     unchanged_ids = [row.pk for row in comparisons if row.inputs_hash == row.current_hash]
     changed_ids = [row.pk for row in comparisons if row.inputs_hash != row.current_hash]
     EnvironmentReadiness.objects.filter(pk__in=unchanged_ids).update(inputs_checked_at=Now())
-    unrequested = EnvironmentReadiness.objects.filter(
-        Q(first_requested_at=None) | Q(is_urgent=False), pk__in=changed_ids
-    )
+
+    has_no_urgent_request = Q(first_requested_at=None) | Q(is_urgent=False)
+    unrequested = EnvironmentReadiness.objects.filter(has_no_urgent_request, pk__in=changed_ids)
     unrequested_ids = list(unrequested.values_list("pk", flat=True))
     if unrequested_ids:
         rechecks.mark_requested(unrequested)
@@ -80,7 +83,10 @@ def _compare_rows(row_ids: Sequence[UUID]) -> list[UUID]:
 
 
 def _build_hash() -> _JsonHash:
-    """Only the presence of an error counts, because its text can differ in every poll."""
+    """Build the SQL expression that hashes the polled state of an environment and its connections.
+
+    Only the presence of an error counts, because its text can differ in every poll.
+    """
     is_runner_online = Q(connection__runner__last_seen_at__gt=Now() - RUNNER_OFFLINE_AFTER)
     connection_facts = JSONObject(
         id=F("connection"),

@@ -66,13 +66,15 @@ def get_budget(provider_slug: str) -> Budget:
 def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
     """Count a check against the account's budget, or return False if it has to wait for the next window."""
     budget = get_budget(account.provider)
+    # Part of the budget is reserved for urgent checks.
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
     key = f"readiness-budget:{account.organisation_id}:{account.provider}"
     if attempt_counter.get_count(key) >= budget.check_count - reserved_count:
         return False
     elapsed_seconds = timezone.now().timestamp() % budget.window_seconds
     rest_of_window = timedelta(seconds=budget.window_seconds - elapsed_seconds)
-    return attempt_counter.increment(key, rest_of_window) <= budget.check_count
+    spent_count = attempt_counter.increment(key, rest_of_window)
+    return spent_count <= budget.check_count  # another worker may have used up the budget since the first read
 
 
 def back_off_if_limited(context: CheckContext) -> None:
@@ -83,13 +85,16 @@ def back_off_if_limited(context: CheckContext) -> None:
 
 
 def _was_rate_limited(context: CheckContext, link: EnvironmentConnection) -> bool:
+    """Return whether the host report, the connection check or planning hit this connection's rate limit."""
     connection = link.connection
     categories: list[ErrorCategory | None] = []
     if link.role == "hosting" and context.host_report:
         categories.append(context.host_report.error_category)
-    if connection.checked_at and connection.checked_at >= context.now:
+    was_just_checked = connection.checked_at and connection.checked_at >= context.now
+    if was_just_checked:
         categories += [finding.category for finding in parse_findings(connection.findings)]
-    for failed_read in context.plan.failed_reads if context.plan else ():
+    failed_reads = context.plan.failed_reads if context.plan else ()
+    for failed_read in failed_reads:
         if failed_read.step["connection"]["id"] == str(connection.pk):
             categories.append(failed_read.cause.category)
     return ErrorCategory.RATE_LIMIT in categories
@@ -97,7 +102,10 @@ def _was_rate_limited(context: CheckContext, link: EnvironmentConnection) -> boo
 
 @transaction.atomic
 def _postpone_checks(connection: Connection) -> None:
-    """Locks the rows by ID, to avoid deadlocks."""
+    """Delay the checks of environments that use this connection or are hosted by its provider.
+
+    Locks the rows in ID order, to avoid deadlocks.
+    """
     is_same_account = Q(connection=connection) | Q(role="hosting", connection__provider=connection.provider)
     links = EnvironmentConnection.objects.filter(is_same_account, organisation=connection.organisation_id)
     rows = EnvironmentReadiness.objects.filter(environment__in=links.values("environment"))

@@ -46,9 +46,10 @@ def get_new_environments() -> QuerySet[Environment]:
 
 
 def schedule_new_environments() -> int:
-    """Schedule a routine check of environments that no recent event names, as after an upgrade. Return how many."""
+    """Schedule the first check of environments without a readiness row, as after an upgrade. Return how many."""
     environment_ids = list(get_new_environments().values_list("pk", flat=True))
-    return len(process_batch(environment_ids, create_missing_rows))
+    new_rows = process_batch(environment_ids, create_missing_rows)
+    return len(new_rows)
 
 
 def reschedule_after_clock_jump(now: datetime) -> None:
@@ -76,6 +77,6 @@ def mark_requested(rows: QuerySet[EnvironmentReadiness], *, is_urgent: bool = Tr
     return EnvironmentReadiness.objects.filter(pk__in=locked_ids).update(
         first_requested_at=first_requested_at,
         last_requested_at=Now(),
-        is_urgent=True if is_urgent else F("is_urgent"),
+        is_urgent=True if is_urgent else F("is_urgent"),  # never downgrade a pending urgent request
         due_at=Least(Now() + DEBOUNCE_DELAY, first_requested_at + MAX_DEBOUNCE_DELAY),
     )

@@ -59,13 +59,18 @@ def assess_release(
     problems = _list_problems(readiness, environment.live, target, is_live=is_live)
     failures = _describe(problems, ReadinessState.NOT_READY, f"{name} could not be rolled back.")
     warnings = _describe(problems, ReadinessState.AT_RISK, f"A rollback of {name} would be at risk.")
-    if target and not is_return and (migration_risk := _find_migration_risk(resolution, target)):
-        problems.append(migration_risk)
-        failures.append(f"{name} could not be rolled back safely. {migration_risk.message}")
+    if target and not is_return:
+        migration_risk = _find_migration_risk(resolution, target)
+        if migration_risk:
+            problems.append(migration_risk)
+            failures.append(f"{name} could not be rolled back safely. {migration_risk.message}")
     if readiness.unknown_reason and environment.requires_rollback_readiness:
         warnings.append(f"It is unknown whether {name} could be rolled back. {readiness.unknown_reason.label}")
-    assessment = RollbackAssessment(_get_state(problems, readiness), target.version if target else None)
-    if failures and environment.requires_rollback_readiness and not is_return:
+
+    target_version = target.version if target else None
+    assessment = RollbackAssessment(_get_state(problems, readiness), target_version)
+    must_be_ready = environment.requires_rollback_readiness and not is_return
+    if failures and must_be_ready:
         return _enforce(environment, assessment, failures, warnings)
     return replace(assessment, warnings=(*failures, *warnings))
 
@@ -73,14 +78,17 @@ def assess_release(
 def _list_problems(
     readiness: current.Readiness, live: Deployment, target: Deployment | None, *, is_live: bool
 ) -> list[CheckResult]:
-    """Return the problems that a rollback to `target` would have."""
+    """Return the problems of a rollback to `target`. `is_live` means that the assessed release is already live."""
     check_names = {check.name for check in readiness.checks}
-    if check_names and CheckName.TARGET not in check_names:  # the playbook keeps the live release
+    playbook_needs_no_target = bool(check_names) and CheckName.TARGET not in check_names
+    if playbook_needs_no_target:
         return readiness.problems
     if target is None:
         return [_describe_missing_target(live, is_live=is_live)]
     if target != live:
         return readiness.problems
+
+    # The live release will become the target, so the stored results about today's target do not apply.
     problems = [problem for problem in readiness.problems if problem.name not in TARGET_CHECKS]
     if any(_is_missing_target(problem) for problem in readiness.problems):
         problems.append(NOT_PLANNED)
@@ -100,7 +108,10 @@ def _get_state(problems: Sequence[CheckResult], readiness: current.Readiness) ->
 
 
 def _select_target(environment: Environment, *, is_live: bool) -> Deployment | None:
-    """Return the default target once the release is live: today's live release if it qualifies, or today's target."""
+    """Return the default rollback target for when the assessed release is live.
+
+    Unless it is live already (`is_live`), it replaces today's live release, which then becomes a candidate.
+    """
     targets = candidates.list_targets(environment, query_host=False)
     if not is_live:
         targets = [_as_replaced(target) if target.is_live else target for target in targets]
@@ -125,13 +136,18 @@ def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:
 
 
 def _find_migration_risk(resolution: Resolution, target: Deployment) -> CheckResult | None:
-    """Migrations are known only if the release has been registered, in any environment."""
+    """Return an at-risk result if the release has non-additive migrations that the target lacks.
+
+    Migrations are known only if the release has been registered, in any environment.
+    """
     applied_ids = {migration["id"] for migration in target.migrations}
     declared = [migration for deployment in resolution.matches for migration in deployment.migrations]
-    breaking_ids = {migration["id"] for migration in declared if migration["kind"] != ADDITIVE} - applied_ids
+    destructive_ids = {migration["id"] for migration in declared if migration["kind"] != ADDITIVE}
+    breaking_ids = destructive_ids - applied_ids
     if not breaking_ids:
         return None
-    message = f"{target.version} may not work after the destructive migration {join_names(sorted(breaking_ids), 'or')}."
+    migration_names = join_names(sorted(breaking_ids), "or")
+    message = f"{target.version} may not work after the destructive migration {migration_names}."
     return CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, message)
 
 
@@ -144,10 +160,12 @@ def _describe(problems: Sequence[CheckResult], state: ReadinessState, headline: 
 def _enforce(
     environment: Environment, assessment: RollbackAssessment, failures: list[str], warnings: list[str]
 ) -> RollbackAssessment:
+    """Turn the failures into a reason to block the release, or into warnings while an override is active."""
     expires_at = gate_overrides.get_override_expiries([environment]).get(environment.pk)
     if expires_at:
         notice = f"The rollback readiness requirement is overridden until {expires_at:%Y-%m-%d %H:%M} UTC."
         return replace(assessment, warnings=(*failures, *warnings, notice), overridden_until=expires_at)
     url = f"{settings.BASE_URL}{get_readiness_url(environment)}"
     advice = f"{environment.name} requires rollback readiness. Fix the problem, or override the requirement at {url}"
-    return replace(assessment, reasons=(" ".join([*failures, advice]),), warnings=tuple(warnings))
+    reason = " ".join([*failures, advice])
+    return replace(assessment, reasons=(reason,), warnings=tuple(warnings))

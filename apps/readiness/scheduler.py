@@ -95,7 +95,10 @@ def get_due_rows() -> QuerySet[EnvironmentReadiness]:
 def run_due_checks() -> int:
     """Run checks until none is running or may start, and return how many were started."""
     dispatcher = Dispatcher()
-    while dispatcher.start_next() or dispatcher.running:
+    while True:
+        has_started = dispatcher.start_next()
+        if not has_started and not dispatcher.running:
+            break
         dispatcher.pause()
         finished = dispatcher.pop_finished()
         process_each(finished, _raise_if_failed, key=lambda run: run.check.environment_id, lease=LEASE)
@@ -115,8 +118,12 @@ class Dispatcher:
 
     def start_next(self) -> bool:
         """Start at most one check, and return whether one was started."""
-        candidates = sorted(filter(self._has_capacity, self._list_candidates()), key=self._get_priority)
-        self.has_just_started = any(self._try_start(check) for check in candidates)
+        candidates = [check for check in self._list_candidates() if self._has_capacity(check)]
+        self.has_just_started = False
+        for check in sorted(candidates, key=self._get_priority):
+            self.has_just_started = self._try_start(check)
+            if self.has_just_started:
+                break
         return self.has_just_started
 
     def pause(self) -> None:
@@ -137,25 +144,22 @@ class Dispatcher:
         """Return the first due check of each account. One query."""
         if len(self.running) >= MAX_CONCURRENT_CHECKS:
             return []
-        hosting = EnvironmentConnection.objects.filter(environment=OuterRef("environment"), role="hosting")
-        hosting_key = Subquery(
-            hosting.values(key=Coalesce("connection__runner", "connection", output_field=UUIDField()))
-        )
+        busy_keys = [run.check.exclusion_key for run in self.running]
         rows = get_due_rows().annotate(
-            provider=Coalesce(Subquery(hosting.values("connection__provider")), Value(""), output_field=CharField()),
-            exclusion_key=Coalesce(hosting_key, "environment", output_field=UUIDField()),
+            provider=_build_provider_expression(),
+            exclusion_key=_build_exclusion_key_expression(),
             priority=Case(
                 When(is_urgent=True, then=Priority.URGENT.value),
                 When(first_requested_at=None, then=Priority.ROUTINE.value),
                 default=Priority.BULK.value,
             ),
         )
-        rows = rows.exclude(exclusion_key__in=[run.check.exclusion_key for run in self.running])
+        rows = rows.exclude(exclusion_key__in=busy_keys)
         if time.monotonic() < self.next_routine_at:
             rows = rows.exclude(priority=Priority.ROUTINE.value)
-        first_rows = rows.order_by("organisation_id", "provider", "priority", "due_at").distinct(
-            "organisation_id", "provider"
-        )
+
+        rows = rows.order_by("organisation_id", "provider", "priority", "due_at")
+        first_rows = rows.distinct("organisation_id", "provider").defer("results")
         return [
             DueCheck(
                 environment_id=row.environment_id,
@@ -163,14 +167,14 @@ class Dispatcher:
                 exclusion_key=row.exclusion_key,
                 priority=Priority(row.priority),
             )
-            for row in sorted(first_rows.defer("results"), key=lambda row: row.due_at)
+            for row in sorted(first_rows, key=lambda row: row.due_at)
         ]
 
     def _has_capacity(self, check: DueCheck) -> bool:
         accounts = [run.check.account for run in self.running]
-        organisation_count = sum(account.organisation_id == check.account.organisation_id for account in accounts)
+        organisation_ids = [account.organisation_id for account in accounts]
         return (
-            organisation_count < MAX_CONCURRENT_CHECKS_PER_ORGANISATION
+            organisation_ids.count(check.account.organisation_id) < MAX_CONCURRENT_CHECKS_PER_ORGANISATION
             and accounts.count(check.account) < MAX_CONCURRENT_CHECKS_PER_ACCOUNT
         )
 
@@ -179,6 +183,7 @@ class Dispatcher:
         return TurnOrder(check.priority, organisation_turn, self.last_turn_by_account.get(check.account, 0))
 
     def _try_start(self, check: DueCheck) -> bool:
+        """Claim the check, run it in a thread and record whose turn it was. Return False if it cannot be claimed."""
         lease_expires_at = _claim(check)
         if lease_expires_at is None:
             return False
@@ -192,24 +197,56 @@ class Dispatcher:
         return True
 
 
+def _get_hosting_links() -> QuerySet[EnvironmentConnection]:
+    return EnvironmentConnection.objects.filter(environment=OuterRef("environment"), role="hosting")
+
+
+def _build_provider_expression() -> Coalesce:
+    """Select the slug of the environment's hosting provider, or "" if it has none."""
+    providers = _get_hosting_links().values("connection__provider")
+    return Coalesce(Subquery(providers), Value(""), output_field=CharField())
+
+
+def _build_exclusion_key_expression() -> Coalesce:
+    """Select the ID of the hosting connection's runner, else of that connection, else of the environment."""
+    runner_or_connection = Coalesce("connection__runner", "connection", output_field=UUIDField())
+    hosting_keys = _get_hosting_links().values(key=runner_or_connection)
+    return Coalesce(Subquery(hosting_keys), "environment", output_field=UUIDField())
+
+
 @transaction.atomic
 def _claim(check: DueCheck) -> datetime | None:
     """Lease the row and return when the lease expires, or None if it is locked, no longer due or over budget."""
     rows = get_due_rows().filter(environment=check.environment_id).defer("results")
     row = rows.select_for_update(of=("self",), no_key=True, skip_locked=True).first()
-    if row is None or not rate_limits.try_spend(check.account, is_urgent=row.is_urgent):
+    if row is None:
         return None
+    is_within_budget = rate_limits.try_spend(check.account, is_urgent=row.is_urgent)
+    if not is_within_budget:
+        return None
+
     now = database_now()
-    cost = min(max(POLLS_PER_CHECK * get_min_interval(check.account.provider), MIN_CHECK_COST), MAX_CHECK_COST)
-    full_bucket_at = now - THROTTLE_WINDOW + cost
-    row.throttled_until = max(row.throttled_until or full_bucket_at, full_bucket_at) + cost
+    row.throttled_until = _advance_throttle(row.throttled_until, check.account.provider, now)
     row.lease_expires_at = now + LEASE
     row.save(update_fields=["throttled_until", "lease_expires_at"])
     return row.lease_expires_at
 
 
+def _advance_throttle(throttled_until: datetime | None, provider: str, now: datetime) -> datetime:
+    """Charge one check to an environment's token bucket, and return the earliest time of its next check.
+
+    The bucket is stored as a timestamp: the further `throttled_until` is in the past, the more credit it holds.
+    """
+    polling_time = POLLS_PER_CHECK * get_min_interval(provider)
+    cost = min(max(polling_time, MIN_CHECK_COST), MAX_CHECK_COST)
+    full_bucket_at = now - THROTTLE_WINDOW + cost  # caps the credit at one window of checks
+    if throttled_until is None:
+        return full_bucket_at + cost
+    return max(throttled_until, full_bucket_at) + cost
+
+
 def _run(check: DueCheck, lease_expires_at: datetime) -> None:
-    """After an error the lease is kept, which delays the next attempt."""
+    """Run the check and release its lease. After an error the lease is kept, which delays the next attempt."""
     checking.run_check(Environment.objects.get(pk=check.environment_id))
     rows = EnvironmentReadiness.objects.filter(environment=check.environment_id)
     rows.filter(lease_expires_at=lease_expires_at).update(lease_expires_at=None)

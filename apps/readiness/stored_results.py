@@ -38,7 +38,7 @@ class ResultJson(TypedDict):
 def merge_results(
     previous: Iterable[StoredResult], results: Iterable[CheckResult], checked_at: datetime
 ) -> list[StoredResult]:
-    """Date the results of a new check. One that the previous check also had keeps its `since`."""
+    """Pair each result with the time it was first seen: its previous `since`, or `checked_at` if it is new."""
     since_by_key = {_get_key(stored.result): stored.since for stored in previous}
     return [StoredResult(result, since_by_key.get(_get_key(result), checked_at)) for result in results]
 
@@ -58,7 +58,8 @@ def _get_key(result: CheckResult) -> str:
 
 
 def _serialize(stored: StoredResult) -> ResultJson:
-    result, fix = stored.result, stored.result.fix
+    result = stored.result
+    fix = result.fix
     return {
         "name": result.name,
         "state": result.state,
@@ -78,7 +79,7 @@ def _parse(entry: ResultJson) -> StoredResult:
 
 
 def _make_storable(text: str) -> str:
-    """A provider's error can contain NUL or lone surrogates, which Postgres rejects."""
+    """Remove NUL and replace lone surrogates, which a provider's error can contain and Postgres rejects."""
     return text.replace("\x00", "").encode("utf-8", "replace").decode("utf-8")
 
 

@@ -52,8 +52,11 @@ def build_message(changes: Sequence[Change]) -> Message:
     subject = _build_headline(changes[0])
     if len(changes) > 1:
         subject = f"{subject} (1 of {len(changes)} changes)"
-    environments = list({environment for change in changes for environment in change.environments})
-    path = get_readiness_url(environments[0]) if len(environments) == 1 else reverse("incidents:home")
+    environments = {environment for change in changes for environment in change.environments}
+    if len(environments) == 1:
+        path = get_readiness_url(environments.pop())
+    else:
+        path = reverse("incidents:home")
     return Message(subject, "\n\n".join(paragraphs), path)
 
 

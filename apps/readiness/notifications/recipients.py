@@ -30,8 +30,10 @@ class Audience:
         self.organisation_id = organisation_id
         self.administrators = list_administrators(organisation_id)
         self.on_call = [duty.person for duty in schedule.list_on_call(organisation_id)]
+
         runners = get_runners_in_use().filter(organisation_id=organisation_id)
         self.runner_causes = {get_runner_cause(runner) for runner in runners}
+
         links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=CHAT_ROLE)
         chats = Connection.objects.filter(pk__in=links.values("connection"))
         self.internal_chats = {chat.pk: chat for chat in chats if is_internal_chat(chat)}
@@ -51,7 +53,9 @@ class Audience:
 
     def gets_outage_message(self, recipient: Recipient, cause: str) -> bool:
         """Return True if the cause is a runner outage, which `runner_outages` reports to this recipient."""
-        return cause in self.runner_causes and (isinstance(recipient, Connection) or recipient in self.administrators)
+        if cause not in self.runner_causes:
+            return False
+        return isinstance(recipient, Connection) or recipient in self.administrators
 
     def find_recipient(self, recipient_id: UUID) -> Recipient | None:
         """Return an earlier recipient, unless it can no longer be notified."""
@@ -61,7 +65,10 @@ class Audience:
         return members.select_related("user", "organisation").filter(pk=recipient_id).first()
 
     def may_see(self, recipient: Recipient, environment: Environment) -> bool:
-        """A chat may see only its own environments, because its members may have no access to others."""
+        """Return whether the recipient may be notified about the environment.
+
+        A chat may see only its own environments, because its members may have no access to others.
+        """
         if isinstance(recipient, Connection):
             return recipient in self.chats_by_environment[environment.pk]
         return get_internal_visibility(recipient).includes(get_scope(environment))

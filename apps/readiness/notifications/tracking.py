@@ -31,6 +31,7 @@ def track_problems(check: StoredCheck) -> None:
         _apply_result(problems[cause], result, check.checked_at)
     failing_problems = [problems[cause] for cause in failures]
     absent_problems = [problem for problem in problems.values() if problem.cause not in failures]
+    # An absent problem does not count as passing while another failure may be hiding it.
     passing_problems = [problem for problem in absent_problems if not _is_masked(problem, check, problems)]
     for problem in passing_problems:
         _set_state(problem, ReadinessState.READY, check.checked_at)
@@ -42,13 +43,15 @@ def track_problems(check: StoredCheck) -> None:
 def _get_failures_by_cause(results: Sequence[CheckResult]) -> dict[str, CheckResult]:
     """Return the worst result of each cause."""
     failures: dict[str, CheckResult] = {}
-    for result in sorted(results, key=lambda result: ReadinessState.values.index(result.state)):
+    worst_first = sorted(results, key=lambda result: ReadinessState.values.index(result.state))
+    for result in worst_first:
         if result.state != ReadinessState.READY:
             failures.setdefault(result.cause, result)
     return failures
 
 
 def _build_problem(check: StoredCheck, result: CheckResult) -> Problem:
+    """Build an unsaved problem. One in the first check's baseline starts as confirmed, so it is not notified."""
     is_time_critical = result.name in TIME_CRITICAL_CHECKS and result.state != ReadinessState.UNKNOWN
     is_baseline = check.is_first and not is_time_critical
     return Problem(
@@ -77,15 +80,17 @@ def _set_state(problem: Problem, state: ReadinessState, checked_at: datetime) ->
 
 
 def _is_masked(problem: Problem, check: StoredCheck, problems: Mapping[str, Problem]) -> bool:
+    """Return whether one of the check's failures may be hiding the problem."""
     failing_results = [stored.result for stored in check.results if stored.result.state != ReadinessState.READY]
     return any(is_masked_by(problem, FailingResult(result, problems[result.cause])) for result in failing_results)
 
 
 def _confirm_or_schedule(problem: Problem, check: StoredCheck) -> None:
+    """Confirm a state change that has lasted long enough, or schedule the check that could. The caller saves."""
     delay = UNKNOWN_CONFIRMATION_DELAY if problem.state == ReadinessState.UNKNOWN else CONFIRMATION_DELAY
     confirms_at = problem.state_since + delay
     if problem.is_over:
-        problem.needs_notification = True  # even a flap may have been named in a notification
+        problem.needs_notification = True  # even an unconfirmed problem may have been named in a notification
     elif problem.state == problem.confirmed_state:
         return
     elif confirms_at <= check.checked_at:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from math import ceil
@@ -89,20 +89,18 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     suspects = rank_suspects(incident)
     suspect = suspects[0].deployment if suspects else None
     target = find_rollback_target(incident)
+
     connected_roles = incident.environment.connected_roles
-    applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
-    runnable = [playbook for playbook in applicable if playbook.definition.required_roles <= connected_roles]
-    # Prefer playbooks written for this service; fall back to all that can run here.
-    service_slugs = incident.service.known_slugs
-    matching = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
-    matching = matching or runnable
-    offers = _build_rollback_offers(incident, target.deployment, matching) if target else []
-    offers += [_build_hotfix_offer(answers, matching), _build_deferral_offer()]
+    playbooks = _select_playbooks(incident, published, connected_roles)
+    offers = _build_rollback_offers(incident, target.deployment, playbooks) if target else []
+    offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
+
     unusable = []
     for definition in definitions:
         missing_roles = sorted(definition.required_roles - connected_roles)
         if missing_roles and definition.slug in judgement.playbooks:
-            unusable.append((definition.name, ", ".join(ROLES[role] for role in missing_roles)))
+            missing_labels = ", ".join(ROLES[role] for role in missing_roles)
+            unusable.append((definition.name, missing_labels))
     return IncidentAdvice(
         incident=incident,
         answers=answers,
@@ -117,9 +115,22 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     )
 
 
+def _select_playbooks(
+    incident: Incident, published: Iterable[PublishedPlaybook], connected_roles: Set[str]
+) -> list[PublishedPlaybook]:
+    """Return the runnable playbooks written for the incident's service, or all runnable ones if there are none."""
+    applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
+    runnable = [playbook for playbook in applicable if playbook.definition.required_roles.issubset(connected_roles)]
+    service_slugs = incident.service.known_slugs
+    matching = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
+    return matching or runnable
+
+
 def _add_measured_error_rate(answers: Symptoms, incident: Incident, matrix: tuple[MatrixRow, ...]) -> Symptoms:
     """Fill in the current error rate if a rule needs it and the answers have none. A stale reading is ignored."""
-    if answers.error_percent is not None or not any(has_error_rate_range(row.rule) for row in matrix):
+    if answers.error_percent is not None:
+        return answers
+    if not any(has_error_rate_range(row.rule) for row in matrix):
         return answers
     readings = get_current_readings(incident)
     return answers if readings.stale else replace(answers, error_percent=readings.error_percent)
@@ -127,27 +138,29 @@ def _add_measured_error_rate(answers: Symptoms, incident: Incident, matrix: tupl
 
 def get_default_answers(incident: Incident) -> Symptoms:
     """Return the triage answers of the last decision, or derive them from the incident and its measurements."""
-    last_decision = (
-        Event.objects.for_incident(incident.pk).filter(kind=events.RECOVERY_OPTION_CHOSEN.name).order_by("-seq").first()
-    )
+    decisions = Event.objects.for_incident(incident.pk).filter(kind=events.RECOVERY_OPTION_CHOSEN.name)
+    last_decision = decisions.order_by("-seq").first()
     if last_decision is not None:
         return parse_answers(last_decision.details["answers"])
     readings = get_current_readings(incident)
-    error_percent = (
-        readings.error_percent if exceeds_threshold(readings, incident.environment.error_limit_percent) else None
-    )
+    is_over_limit = exceeds_threshold(readings, incident.environment.error_limit_percent)
+    error_percent = readings.error_percent if is_over_limit else None
     if error_percent is None:
         symptom = None
+    elif error_percent >= OUTAGE_ERROR_PERCENT:
+        symptom = Symptom.OUTAGE
     else:
-        symptom = Symptom.OUTAGE if error_percent >= OUTAGE_ERROR_PERCENT else Symptom.ERRORS
-    affected_percent = incident.affected_users_percent
-    return Symptoms(symptom, error_percent if affected_percent is None else affected_percent)
+        symptom = Symptom.ERRORS
+    if incident.affected_users_percent is None:
+        return Symptoms(symptom, error_percent)  # the error rate approximates the share of affected users
+    return Symptoms(symptom, incident.affected_users_percent)
 
 
 def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
     """Parse the triage answers stored in an audit event."""
+    symptom = Symptom(stored["wrong"]) if stored["wrong"] else None
     return Symptoms(
-        wrong=Symptom(stored["wrong"]) if stored["wrong"] else None,
+        wrong=symptom,
         percent=stored["percent"],
         fix_minutes=stored["fix"],
         workaround=stored["workaround"],
@@ -158,7 +171,9 @@ def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
 def _build_rollback_offers(
     incident: Incident, target: Deployment, playbooks: list[PublishedPlaybook]
 ) -> list[RecoveryOffer]:
-    past_durations, role_labels = get_past_durations(incident.environment_id), get_role_names(incident.organisation_id)
+    """Build a recovery option for each rollback playbook, as it would run with its default inputs."""
+    past_durations = get_past_durations(incident.environment_id)
+    role_labels = get_role_names(incident.organisation_id)
     source = incident.environment.rollback_source(target)
     schema_verdict = assess_target(target, source)
     rollback_playbooks = [playbook for playbook in playbooks if playbook.definition.kind == PlaybookKind.ROLLBACK]
@@ -196,14 +211,16 @@ def _build_rollback_offer(
     recovery = definition.recovery
     estimate = _estimate_duration(definition, past_durations)
     data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
-    schema_loss = replace(schema_verdict, steps=predict_database_steps(definition)).loss
-    declared_losses = [*(loss.text for loss in definition.all_losses), *reverted.losses]
-    losses = sort_playbook_losses([*filter(None, [schema_loss]), *declared_losses], definition, schema_loss)
+    losses = _list_losses(definition, schema_verdict, reverted)
+    if policy_decision.needs_no_approval:
+        approval_minutes = 0
+    else:
+        approval_minutes = policy_decision.due_minutes or DUE_MINUTES
     return RecoveryOffer(
         strategy=RecoveryStrategy.ROLLBACK,
         name=definition.name,
         playbook=definition.slug,
-        agree_minutes=0 if policy_decision.needs_no_approval else policy_decision.due_minutes or DUE_MINUTES,
+        agree_minutes=approval_minutes,
         run_minutes=estimate.minutes,
         reach=recovery.reach if recovery else _infer_reach(definition),
         data_loss=data_loss,
@@ -215,6 +232,16 @@ def _build_rollback_offer(
         estimate_source=estimate.source,
         has_unknown_migrations=bool(schema_verdict.unknown_reason) and not definition.keeps_release,
     )
+
+
+def _list_losses(definition: Definition, schema_verdict: SchemaVerdict, reverted: RevertedChanges) -> list[str]:
+    """Describe what a run would lose through schema changes, the playbook's steps and the reverted releases."""
+    playbook_verdict = replace(schema_verdict, steps=predict_database_steps(definition))
+    schema_loss = playbook_verdict.loss
+    losses = [schema_loss] if schema_loss else []
+    losses.extend(loss.text for loss in definition.all_losses)
+    losses.extend(reverted.losses)
+    return sort_playbook_losses(losses, definition, schema_loss)
 
 
 class DurationEstimate(NamedTuple):
@@ -239,8 +266,11 @@ def _ceil_minutes(duration: timedelta) -> int:
 
 def _summarise_losses(losses: list[str]) -> str:
     """Return the first sentence of the first loss and the number of others. The plan lists them all."""
+    if not losses:
+        return ""
+    first_sentence, _, _ = losses[0].partition(". ")
     suffix = f", and {len(losses) - 1} more" if len(losses) > 1 else ""
-    return losses[0].partition(". ")[0].rstrip(".") + suffix if losses else ""
+    return first_sentence.rstrip(".") + suffix
 
 
 def _infer_data_loss(definition: Definition) -> DataLoss:
@@ -252,9 +282,11 @@ def _infer_data_loss(definition: Definition) -> DataLoss:
 def _infer_reach(definition: Definition) -> RollbackScope:
     """Infer how much is rolled back from the roles used, for a playbook that does not declare it."""
     roles = definition.required_roles
-    if roles & {"database", "backend"}:
+    if "database" in roles or "backend" in roles:
         return RollbackScope.DATA
-    return RollbackScope.APPLICATION if roles & {"hosting", "code"} else RollbackScope.FEATURE
+    if "hosting" in roles or "code" in roles:
+        return RollbackScope.APPLICATION
+    return RollbackScope.FEATURE
 
 
 def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -> RecoveryOffer:

@@ -54,8 +54,9 @@ def list_alternatives(
     alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at, changes_release=changes_release)]
     if flags_only := _describe_flags_only(plan):
         alternatives.append(flags_only)
-    if changes_release and (older_target := _find_older_target(rollback)):
-        alternatives.append(_describe_older_target(rollback, older_target, plan, duration, healthy_at))
+    older_target = _find_older_target(rollback) if changes_release else None
+    if older_target:
+        alternatives.append(_describe_older_target(rollback, older_target, plan, duration))
     return [*alternatives, _describe_roll_forward(rollback, snapshot), _describe_no_action(snapshot)]
 
 
@@ -80,15 +81,16 @@ def _describe_current_plan(
 
 
 def _describe_flags_only(plan: PlanDocument) -> Alternative | None:
-    """Return the option of only turning off the release's flags, if the plan does that and more."""
+    """Return the option of only turning off the release's flags, if the plan does that and also switches traffic."""
     action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
     flag_steps = [step for step in action_steps if step.get("role") == "flags" and not is_irreversible(step)]
     switches_traffic = any(step.get("serves_traffic") for step in plan["steps"])
     if not flag_steps or not switches_traffic:
         return None
-    flag_count = sum(len(step.get("parts", [])) for step in flag_steps)
+    flag_count = sum(len(step.get("parts", [])) for step in flag_steps)  # a step has one part per flag
+    noun = "flag" if flag_count == 1 else "flags"
     return Alternative(
-        name=f"Only disable {flag_count} feature flag{'' if flag_count == 1 else 's'} from this release",
+        name=f"Only disable {flag_count} feature {noun} from this release",
         data_loss="None",
         undo="Re-enable the flags",
         remaining_impact="Changes that are not behind a flag remain live",
@@ -98,11 +100,7 @@ def _describe_flags_only(plan: PlanDocument) -> Alternative | None:
 
 
 def _describe_older_target(
-    rollback: Rollback,
-    older_target: Deployment,
-    plan: PlanDocument,
-    duration: timedelta,
-    healthy_at: datetime | None,
+    rollback: Rollback, older_target: Deployment, plan: PlanDocument, duration: timedelta
 ) -> Alternative:
     return Alternative(
         name=f"Roll back further, to {older_target.version}",
@@ -143,7 +141,10 @@ def _format_losses(plan: PlanDocument) -> str:
     losses = plan["losses"]
     if not losses:
         return "None"
-    return losses[0] if len(losses) == 1 else f"{losses[0].rstrip('.')}, and {len(losses) - 1} more"
+    if len(losses) == 1:
+        return losses[0]
+    first_loss = losses[0].rstrip(".")
+    return f"{first_loss}, and {len(losses) - 1} more"
 
 
 def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:

@@ -33,7 +33,8 @@ def record_choice(
         raise ApplicationError(
             f"Cannot record a decision because {incident.reference} is already resolved.", state=incident.state
         )
-    selected, recommended = find_option(assessment.advice.options, strategy, playbook), assessment.advice.recommended
+    selected = find_option(assessment.advice.options, strategy, playbook)
+    recommended = assessment.advice.recommended
     if selected is None:
         raise InvalidInputError(
             "This option is no longer available, so the decision was not recorded. Reload the page and "
@@ -41,21 +42,24 @@ def record_choice(
             field="way",
         )
     reason = " ".join(reason.split())[:MAX_REASON_LENGTH]
-    if selected is not recommended and not reason:
+    is_recommended = selected is recommended
+    if not is_recommended and not reason:
         raise InvalidInputError(
             f"Enter a reason for not using the recommended option, “{recommended.offer.name}”.", field="reason"
         )
+
+    override_note = "" if is_recommended else f" instead of the recommended “{recommended.offer.name}”"
     return record_event(
         events.RECOVERY_OPTION_CHOSEN,
         incident,
         by=by,
         incident=incident,
         name=selected.offer.name,
-        against="" if selected is recommended else f" instead of the recommended “{recommended.offer.name}”",
+        against=override_note,
         reason=reason or assessment.advice.reason,
         way=selected.offer.strategy,
         playbook=selected.offer.playbook,
-        as_advised=selected is recommended,
+        as_advised=is_recommended,
         advice=assessment.advice.reason,
         answers=serialize_answers(assessment.answers),
         severity={"now": incident.severity, "by_the_matrix": assessment.judgement.severity},
@@ -65,13 +69,15 @@ def record_choice(
 
 def serialize_answers(answers: Symptoms) -> dict[str, DetailValue]:
     """Serialize triage answers for the audit log. `advisor.parse_answers` is the inverse."""
-    return {
-        "wrong": answers.wrong or "",
+    stored: dict[str, DetailValue] = {
+        "wrong": answers.wrong or "",  # the symptom
         "percent": answers.percent,
         "fix": answers.fix_minutes,
         "workaround": answers.workaround,
-        **({} if answers.error_percent is None else {"error_rate": answers.error_percent}),
     }
+    if answers.error_percent is not None:
+        stored["error_rate"] = answers.error_percent
+    return stored
 
 
 def option_as_json(option: RankedOption) -> dict[str, DetailValue]:
