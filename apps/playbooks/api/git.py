@@ -110,7 +110,7 @@ def push_playbook_files(request: Request, body: PlaybookPush) -> PlaybookPushRes
     accepted_scopes = [rest_api.ADMIN] if body.publish else [rest_api.WRITE, rest_api.ADMIN]
     rest_api.require_scope(request, *accepted_scopes)
     person = rest_api.require_person(request)
-    justifications = Justifications(body.reasons, body.reason)
+    justifications = Justifications(by_finding=body.reasons, default=body.reason)
     options = push.PushOptions(body.publish, body.force, body.comment, justifications, frozenset(body.publish_drafts))
     try:
         comparisons = push.push_files(_read_files(body), _read_checkout(body), options, by=person)

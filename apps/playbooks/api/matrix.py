@@ -90,6 +90,7 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_line(cls, line: MatrixLine) -> Self:
+        """Serialize a row of the decision matrix. The response's `line` is the rule's line number in its playbook."""
         rule = line.row.rule
         return cls(
             severity=rule.severity or None,
@@ -127,6 +128,7 @@ def list_matrix(request: Request, listing: Query[DecisionMatrixListing]) -> rest
     no_answers = Symptoms()
     answers = listing.merge_into(no_answers)
 
+    # Without a service, answers match only the rows that apply to all services. With neither, every row is listed.
     if answers != no_answers:
         service_rows = filter_by_service(all_rows, service_slugs)
         matching_rows = tuple(row for row in service_rows if rule_matches(row.rule, answers))
@@ -135,6 +137,7 @@ def list_matrix(request: Request, listing: Query[DecisionMatrixListing]) -> rest
     else:
         matching_rows = all_rows
 
+    # Paginate the raw rows first, so that display lines are built only for this page.
     page = rest_api.paginate_list(request, matching_rows, render=lambda row: row)
     lines = build_lines(request.organisation, page.items, get_conflicts_by_row(all_rows))
     return rest_api.Page(items=[DecisionRuleResponse.from_line(line) for line in lines], next=page.next)

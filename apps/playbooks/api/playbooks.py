@@ -179,7 +179,7 @@ def create_publication(
         get_revision_or_404(request, slug, number),
         by=actor,
         comment=body.comment or f"Published via the API by {actor.name} with no comment.",
-        edits=body.edits,
+        edits=body.edits,  # makes publishing fail if the draft has changed since the client read it
         justifications=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
     response = RevisionResponse.from_model(revision)

@@ -20,9 +20,11 @@ class Branch(NamedTuple):
 
 
 def list_branches(lines: Sequence[str]) -> list[Branch]:
-    """Return the branch that each line belongs to. Branches with the same `group` are alternatives to each other.
+    """Return the branch of each line of Markdown instructions. Branches with the same `group` are alternatives.
 
-    A comment such as `# Option 2` or `# or` starts another branch of a group. Any other comment starts a new group.
+    A comment such as `# Option 2` or `# or` starts another branch of the current group. A code fence, a first option
+    (`# Option 1` or `# Option A`) or any other comment starts a new group. Groups and branches are identified by the
+    number of their first line.
     """
     branches: list[Branch] = []
     branch = Branch(group=0, start=0)

@@ -31,7 +31,11 @@ WORD_RE = re.compile(r"\w+")
 
 
 def apply_offer(name: str, markdown: str, offer: Offer) -> list[dict[str, Any]]:
-    """Return the offer's automated steps, with manual steps for the instructions that they do not replace."""
+    """Convert a manual step, given by its name and Markdown, into the automated steps that `offer` proposes.
+
+    Instructions that they do not replace become manual steps around them. The first automated step keeps the original
+    text under "replaces".
+    """
     script = Script(markdown)
     automated_steps = [dict(step) for step in offer.steps]
     automated_steps[0]["replaces"] = _format_original(name, markdown, offer.covered_steps)
@@ -47,6 +51,7 @@ def apply_offer(name: str, markdown: str, offer: Offer) -> list[dict[str, Any]]:
         subject = name if can_reuse_name else offer.title
         steps = _interleave(subject, texts, automated_steps, offer)
 
+    # Keep the original name only if the result still does one job: no manual steps, and at most one command replaced.
     is_fully_automated = len(steps) == len(offer.steps)
     if can_reuse_name and is_fully_automated and count_automated_commands(offer.step_counts) <= 1:
         steps[0]["name"] = name
@@ -56,7 +61,8 @@ def apply_offer(name: str, markdown: str, offer: Offer) -> list[dict[str, Any]]:
 def remove_covered(covered: CoveredStep) -> list[dict[str, Any]]:
     """Return a manual step for what remains of a step after its automated commands are removed, or an empty list."""
     script = covered.step.script
-    step_counts = dict.fromkeys(covered.indexes, 0)  # no steps take their place, so the text stays in one piece
+    # Replace each command with zero steps. `cut_out` splits only where steps are inserted, so it returns one text.
+    step_counts = dict.fromkeys(covered.indexes, 0)
     [text] = cut_out(script.markdown, script.commands, script.invocations, step_counts)
     if not text and not _repeats_text(covered.step.name, script.markdown):
         # The name may have an instruction of its own.
@@ -67,10 +73,13 @@ def remove_covered(covered: CoveredStep) -> list[dict[str, Any]]:
 def _interleave(
     subject: str, texts: Sequence[str], automated_steps: Sequence[dict[str, Any]], offer: Offer
 ) -> list[dict[str, Any]]:
-    """Return the automated steps in the places of their commands, and a manual step for each text around them."""
-    # Each text is followed by the steps that replace one command, except for the last text.
+    """Return the automated steps in the places of their commands, and a manual step for each text around them.
+
+    `texts` are the instructions before, between and after the replaced commands. `subject` names the manual steps.
+    """
+    # `step_counts` maps each command's index to the number of automated steps that replace it.
     counts = [count for _index, count in sorted(offer.step_counts.items()) if count]
-    counts.append(0)
+    counts.append(0)  # no command follows the last text
     remaining_steps = iter(automated_steps)
     steps: list[dict[str, Any]] = []
     for text, count in zip(texts, counts, strict=True):
@@ -82,7 +91,7 @@ def _interleave(
 
 
 def _format_original(name: str, markdown: str, covered_steps: Sequence[CoveredStep]) -> str:
-    """Return the original text of the step and of those that it covers, in order."""
+    """Return the original text of a step and of the neighbouring steps that its automation replaces, in order."""
     passages = {0: _format_passage(name, markdown)}  # keyed by position relative to this step
     for covered in covered_steps:
         passages[covered.offset] = _format_passage(covered.step.name, covered.step.script.markdown)
@@ -102,9 +111,11 @@ def _is_suitable_name(name: str, commands: Sequence[str]) -> bool:
     """Return whether a manual step's name can also name its automated replacement."""
     if not name or len(name) > MAX_KEPT_NAME_LENGTH or is_command(name):
         return False
-    prefix = name[:COMMAND_PREFIX_LENGTH]
-    quotes_command = " " in name and any(command.startswith(prefix) for command in commands)
-    return not quotes_command and not UNSUITABLE_NAME_RE.match(name)
+    name_start = name[:COMMAND_PREFIX_LENGTH]
+    has_several_words = " " in name
+    repeats_command = has_several_words and any(command.startswith(name_start) for command in commands)
+    describes_manual_work = UNSUITABLE_NAME_RE.match(name)  # such as "Click …" or "Run …"
+    return not repeats_command and not describes_manual_work
 
 
 def _build_manual_step(subject: str, suffix: str, text: str) -> dict[str, Any]:

@@ -26,15 +26,17 @@ class CoveredStep:
 
 
 def iter_covered(script: Script, declaration: Declaration, replaced: Collection[int]) -> Iterator[int]:
-    """Yield the indexes of the invocations that become unnecessary once an action replaces those in `replaced`.
+    """Yield the indexes of the script's commands that become unnecessary once an action replaces those in `replaced`.
 
-    These are read-only lookups, and changes that the action also makes, unless an unrelated change lies in between.
+    These are read-only lookups with the provider's CLI, and neighbouring changes that the action also makes.
+    `script.changing` has the indexes of the commands that change something.
     """
     programs = list_programs(declaration.provider)
     for index, invocation in enumerate(script.invocations):
         if index not in script.changing and _is_lookup(invocation, programs):
             yield index
 
+    # Scan outwards from each replaced command, and stop at the first change that the action does not make.
     command = declaration.command
     change_indexes = script.changing.union(replaced)
     for direction in _list_directions(command):
@@ -52,10 +54,10 @@ def iter_covered(script: Script, declaration: Declaration, replaced: Collection[
 def iter_covered_steps(
     script: Script, command: CommandLine, removed: Collection[int], surroundings: Surroundings
 ) -> Iterator[CoveredStep]:
-    """Yield the nearby steps with commands that the action makes unnecessary.
+    """Yield the neighbouring playbook steps with commands that become unnecessary once `command` is automated.
 
-    `removed` has the indexes of the invocations that it removes from `script`. An unrelated change between those and
-    the next step stops the search in that direction.
+    `removed` has the indexes of the commands that the automation removes from `script`. A direction is not searched if
+    the script makes an unrelated change between those commands and the neighbouring step.
     """
     for direction in _list_directions(command):
         if direction == FORWARD:
@@ -71,9 +73,10 @@ def iter_covered_steps(
 
 
 def _walk_steps(steps: Sequence[NearbyStep], command: CommandLine, direction: int) -> Iterator[CoveredStep]:
-    """Yield the steps with commands that the action makes unnecessary, up to the first unrelated change.
+    """Yield the neighbouring steps with commands that become unnecessary once `command` is automated.
 
-    `steps` are nearest first, and `direction` is BACKWARD (-1) or FORWARD (1).
+    The search ends at the first change that the automated action does not make. `steps` are nearest first, and
+    `direction` is BACKWARD (-1) or FORWARD (1).
     """
     for distance, step in enumerate(steps, start=1):
         # A pinned step must stay as it is, and a step without commands may change anything.
@@ -95,8 +98,11 @@ def _walk_steps(steps: Sequence[NearbyStep], command: CommandLine, direction: in
 
 
 def _list_directions(command: CommandLine) -> list[int]:
-    """Return where to look for commands that the action makes unnecessary. For a restart, only earlier ones count."""
-    if not command.covers:
+    """Return the directions in which to search a script for commands that automating `command` makes unnecessary.
+
+    If the command restarts services, only the commands before it count.
+    """
+    if not command.covers:  # it declares no such commands
         return []
     return [BACKWARD] if command.also_restarts else [BACKWARD, FORWARD]
 

@@ -41,7 +41,10 @@ IMAGE_EDIT_RE = re.compile(
 
 
 def is_equivalent(script: Script, index: int, surroundings: Surroundings) -> bool:
-    """Return whether the script's invocation at `index` can safely be replaced by the action that it matches."""
+    """Return whether the script's command at `index` can safely be replaced by the provider action that it matches.
+
+    `surroundings` are the playbook steps before and after the one that contains the script.
+    """
     match = script.matches[index]
     command = match.declaration.command
     known_options = COMMON_OPTIONS.union(command.ignored_options.split())
@@ -51,7 +54,7 @@ def is_equivalent(script: Script, index: int, surroundings: Surroundings) -> boo
     if command.runs_script and not _is_plain_script(script, index, surroundings):
         return False
     if command.also_restarts:
-        # Such a command only rolls back if it starts another release and leaves it running.
+        # A command such as `docker compose up` is a rollback only if it starts another release and leaves it running.
         if _is_stopped_again(script, index):
             return False
         if not _changes_release(script, index, surroundings):
@@ -60,6 +63,7 @@ def is_equivalent(script: Script, index: int, surroundings: Surroundings) -> boo
     depends_on_directory = command.runs_script or command.also_restarts
     if not depends_on_directory:
         return True
+    # In a temporary directory or a new checkout, the command may act on a copy rather than on the deployed service.
     return not _enters_scratch_directory(_list_earlier(script, index, surroundings))
 
 
@@ -70,23 +74,25 @@ def have_same_subject(script: Script, index: int, other_index: int) -> bool:
     if match.declaration.provider is not other.declaration.provider:
         return False
     if script.invocations[index].wrapper != script.invocations[other_index].wrapper:
-        return False
+        return False  # for example, they run through `ssh web1` and `ssh web2`
     if match.other_options != other.other_options:
         return False
 
     compared_fields = match.values.keys() & other.values.keys()
     if match.declaration.action.serves_traffic:
-        # A rollback uses the incident's target revision, and its connection can list several workloads.
+        # The action is a rollback. Ignore differing revisions, because it uses the incident's target, and differing
+        # list fields such as workloads, because its connection can list several.
         list_fields = set(_iter_listed_fields(match)) & set(_iter_listed_fields(other))
         compared_fields -= REVISION_FIELDS | list_fields
     return all(match.values[name] == other.values[name] for name in compared_fields)
 
 
 def _iter_listed_fields(match: Match) -> Iterator[str]:
-    """Yield the command's fields that can have several values, such as workloads, and those derived from them."""
+    """Yield the names of the template's repeatable fields, such as `{workload}...`, and of values built from them."""
     command = match.declaration.command
     repeated_fields: list[str] = []
-    for argument in command.pipeline[0]:
+    first_command_arguments = command.pipeline[0]
+    for argument in first_command_arguments:
         if argument.is_repeated:
             repeated_fields.extend(argument.fields)
     yield from repeated_fields
@@ -103,9 +109,10 @@ def _list_earlier(script: Script, index: int, surroundings: Surroundings) -> lis
 
 
 def _is_plain_script(script: Script, index: int, surroundings: Surroundings) -> bool:
-    """Return whether the invocation runs a script named after a change, without options or environment variables.
+    """Return whether the command runs a script whose name says that it changes something, such as `db:rollback`.
 
-    If a nearby step runs it with options, the call without them may be a preview.
+    It must have no options or environment variables. Nor may this or a nearby step run the same script with options,
+    because the call without them may then be only a preview.
     """
     match = script.matches[index]
     invocations_so_far = script.invocations[: index + 1]
@@ -119,7 +126,7 @@ def _is_plain_script(script: Script, index: int, surroundings: Surroundings) -> 
                 return False
 
     script_name = script.invocations[index].words[-1]
-    slug = re.sub(r"[^a-z0-9]+", "-", script_name.lower())
+    slug = re.sub(r"[^a-z0-9]+", "-", script_name.lower())  # "db:rollback" becomes "db-rollback"
     return bool(CHANGING_SCRIPT_RE.fullmatch(slug))
 
 

@@ -84,7 +84,10 @@ def join_invocations(invocations: Sequence[Invocation]) -> str:
 
 
 def _split_line(line: str, index: int) -> Iterator[Invocation]:
-    """Yield an invocation for each pipeline in the command line whose index is `index`."""
+    """Yield an invocation for each pipeline in a shell line: `a | b && c` gives `a | b` and `c`.
+
+    `index` is the line's position in its script.
+    """
     pipeline: list[list[str]] = [[]]  # the words of each command in the current pipeline
     start = end = 0  # the current pipeline's span in `line`
     previous_operator = ""
@@ -93,7 +96,7 @@ def _split_line(line: str, index: int) -> Iterator[Invocation]:
             continue
         operator = token["operator"]
         has_words = any(pipeline)
-        ends_pipeline = operator not in (None, "|", "<")
+        ends_pipeline = operator not in (None, "|", "<")  # such as `&&`, `||`, `;` or the final newline
         if ends_pipeline:
             if has_words:
                 commands = tuple(_strip_prefixes(words) for words in pipeline)
@@ -125,7 +128,10 @@ def _unquote(match: re.Match[str]) -> str:
 
 
 def _strip_prefixes(words: list[str]) -> Words:
-    """Remove assignments, shell keywords and wrappers such as sudo, and the program's directory and version."""
+    """Return the bare program and its arguments: `sudo -u app X=1 /bin/tool@2 run` gives `("tool", "run")`.
+
+    Assignments, shell keywords and wrappers such as sudo are removed, as are the program's directory and version.
+    """
     index = 0
     while index < len(words):
         word = words[index]
@@ -150,9 +156,11 @@ def _unwrap(invocation: Invocation) -> list[Invocation]:
         return [invocation]
     *wrapper_words, script = invocation.words
     has_host_or_option = len(wrapper_words) > 1
-    if not has_host_or_option or " " not in script:
+    is_quoted_script = " " in script  # a word can contain a space only if it was quoted or escaped
+    if not has_host_or_option or not is_quoted_script:
         return [invocation]
 
+    # The wrapper is the original text before the script, such as `ssh web1`.
     script_token = list(TOKEN_RE.finditer(invocation.text))[-1]
     wrapper = invocation.text[: script_token.start()].strip()
     inner_invocations = [

@@ -60,7 +60,10 @@ class Match:
 
 
 def list_declarations(providers: Iterable[Provider]) -> list[Declaration]:
-    """Return the command lines of all actions. One that names no role gets the action's first writable role."""
+    """Return every shell command that a provider action can replace.
+
+    A command that names no connection role gets the first role that offers the action and is not read-only.
+    """
     declarations = []
     for provider in providers:
         for action in provider.actions:
@@ -91,7 +94,7 @@ def _index_declarations() -> Mapping[str, list[Declaration]]:
 
 
 def iter_matches(invocation: Invocation) -> Iterator[Match]:
-    """Yield a match for each installed declaration that fits, preferred ones first."""
+    """Yield a match for each provider's command template that the shell command fits, preferred templates first."""
     for declaration in _index_declarations().get(invocation.program, ()):
         command = declaration.command
         parsed = _match_pipeline(command.pipeline, command.switches.split(), invocation.pipeline)
@@ -117,10 +120,13 @@ def list_programs(provider: Provider) -> set[str]:
 
 
 def is_covered(invocation: Invocation, command: CommandLine) -> bool:
-    """Return whether the action that replaces `command` makes the invocation unnecessary."""
+    """Return whether the provider action that replaces `command` also does the work of `invocation`.
+
+    `command.covers` lists the templates of such commands. Conditional, forced and deleting variants never count.
+    """
     words = [word.partition("=")[0] for word in chain.from_iterable(invocation.pipeline)]  # without option values
-    if "push" in words:
-        is_forced = any(word == "-f" or word.startswith("+") for word in words)
+    if "push" in words:  # `git push`
+        is_forced = any(word == "-f" or word.startswith("+") for word in words)  # `+main` is a forced refspec
         # A refspec with a colon deletes a branch, or updates another one, such as a branch that deploys.
         targets_other_branch = any(":" in word for word in words)
         if is_forced or targets_other_branch:
@@ -131,7 +137,10 @@ def is_covered(invocation: Invocation, command: CommandLine) -> bool:
 
 
 def is_allowed(command: CommandLine, values: Mapping[str, Sequence[str]]) -> bool:
-    """Return whether the values match every glob in `command.only`, none in `command.unless`, and are no dry run."""
+    """Return whether a command's field and option values satisfy its template's restrictions.
+
+    They must match every glob in `command.only` and none in `command.unless`, and must not request a dry run.
+    """
     for name, globs in command.only.items():
         if not _match_globs(values.get(name, ()), globs):
             return False
@@ -145,7 +154,11 @@ def _match_globs(values: Sequence[str], globs: str) -> bool:
 
 
 def match_pattern(pattern: str, word: str) -> dict[str, str] | None:
-    """Return the fields of a pattern such as `{deployment}=100` in a word, or None if the word does not fit."""
+    """Return the fields that a pattern captures from a word, or None if the word does not fit.
+
+    `{deployment}=100` and `v2=100` give `{"deployment": "v2"}`. A pattern without fields, such as `undo|rollback`,
+    gives `{}` for any of its spellings.
+    """
     parts = FIELD_RE.split(pattern)  # literal text alternates with field names
     literals = parts[::2]
     names = parts[1::2]
@@ -165,15 +178,16 @@ def match_pattern(pattern: str, word: str) -> dict[str, str] | None:
             return None
     values[last_name] = remainder
 
-    # Only the value of a key-value pair may be empty.
+    # Only the value in a pair such as `{inputs.key}={inputs.value}` may be empty.
     required_names = [name for name in names if not name.endswith(".value")]
     return values if all(values[name] for name in required_names) else None
 
 
 def _derive_values(command: CommandLine, captures: Captures) -> Captures:
-    """Return the captured values, plus those that the command's patterns derive from them.
+    """Return the values captured from a shell command, plus those built from the patterns in `command.values`.
 
-    A pattern that uses a repeated field yields one value per repetition.
+    For example, the pattern `deployment/{name}` and the captured names `web` and `api` give `deployment/web` and
+    `deployment/api`. A captured value takes precedence over a derived one.
     """
     values = dict(captures)
     for name, pattern in command.values.items():
@@ -191,7 +205,8 @@ def _fill_pattern(pattern: str, captures: Captures, index: int) -> str:
 
     def fill(field_match: re.Match[str]) -> str:
         name, _, conversion = field_match[1].partition(":")
-        value = captures[name][min(index, len(captures[name]) - 1)]
+        values = captures[name]
+        value = values[index] if index < len(values) else values[-1]
         return re.sub(r"[^a-z0-9]+", "-", value.lower()) if conversion == "slug" else value
 
     return FIELD_RE.sub(fill, pattern)
@@ -216,9 +231,10 @@ def _match_pipeline(
 
 
 def _match_words(arguments: Sequence[Argument], switches: Sequence[str], words: Words, parsed: ParsedArguments) -> bool:
-    """Return whether one command's words fit the template's `arguments`, and add their values to `parsed`.
+    """Return whether a shell command's words fit a command template's `arguments`, and add their values to `parsed`.
 
-    `switches` are options without a value that are ignored.
+    An argument with `names` is an option, such as `--namespace`. Options that the template does not declare go into
+    `parsed.other_options`, except for `switches`, which take no value and are ignored.
     """
     options = [argument for argument in arguments if argument.names]
     positionals = [argument for argument in arguments if not argument.names]
@@ -230,7 +246,7 @@ def _match_words(arguments: Sequence[Argument], switches: Sequence[str], words: 
         if not word.startswith("-"):
             operands.append(word)
             continue
-        if word == "-h" and not pending:  # without a value, it asks for help
+        if word == "-h" and not pending:  # a trailing -h only prints help, whereas `-h VALUE` is an ordinary option
             return False
 
         name, equals_sign, value = word.partition("=")
@@ -258,13 +274,18 @@ def _is_option_value(option_name: str, next_word: str, positionals: Sequence[Arg
     """Return whether the word after an undeclared option is its value, rather than another option or a subcommand."""
     if option_name in DRY_RUN_OPTIONS or next_word.startswith("-"):
         return False
+    # A positional without `{fields}` is a literal subcommand, whose spellings are separated by "|".
     subcommand_patterns = [argument.pattern.lower() for argument in positionals if not argument.fields]
     is_subcommand = any(next_word.lower() in pattern.split("|") for pattern in subcommand_patterns)
     return not is_subcommand
 
 
 def _match_option(candidates: Sequence[Argument], value: str, parsed: ParsedArguments) -> bool:
-    """Return whether an option's value fits one of its declarations, and add the captured fields to `parsed`."""
+    """Return whether an option's value fits one of `candidates`, and add the captured fields to `parsed`.
+
+    A template can declare the same option several times with different value patterns. If the last of them is
+    repeatable, the value may be a comma-separated list.
+    """
     if not candidates[0].pattern:  # the option takes no value
         return True
     last_candidate = candidates[-1]

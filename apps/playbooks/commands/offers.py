@@ -70,7 +70,10 @@ class _Selection:
 
 
 def find_offers(markdown: str, surroundings: Surroundings = NO_SURROUNDINGS) -> list[Offer]:
-    """Return an offer for each provider action that can replace commands in the instructions, rollbacks first."""
+    """Return the ways to automate a manual step's commands: one `Offer` per provider action, rollbacks first.
+
+    If no action matches any command, URL requests are offered as check steps instead.
+    """
     if len(markdown) > MAX_REPLACED_LENGTH:
         return []
     script = Script(markdown)
@@ -81,8 +84,8 @@ def find_offers(markdown: str, surroundings: Surroundings = NO_SURROUNDINGS) -> 
         if is_equivalent(script, index, surroundings):
             matches_by_action[match.declaration.use][index] = match
     offers = [build_offer(script, matches, surroundings) for matches in matches_by_action.values()]
-    complete_offers = [offer for offer in offers if not _leaves_possible_alternative(script, offer)]
-    return sorted(complete_offers, key=lambda offer: offer.rolls_back, reverse=True)
+    safe_offers = [offer for offer in offers if not _leaves_possible_alternative(script, offer)]
+    return sorted(safe_offers, key=lambda offer: offer.rolls_back, reverse=True)
 
 
 def has_rollback_command(markdown: str) -> bool:
@@ -91,20 +94,26 @@ def has_rollback_command(markdown: str) -> bool:
 
 
 def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surroundings) -> Offer:
-    """Build the offer to replace the commands that match one action. `matches` is keyed by invocation index."""
+    """Build the suggestion to replace a script's commands with steps that use one provider action.
+
+    Commands are identified by their index in `script.invocations`. `matches` has those that fit the action, and
+    `step_counts` maps each removed one to the number of steps that take its place.
+    """
     selection = _select_steps(script, matches)
     replaced_matches = [matches[index] for index in selection.step_counts]
     first_match = replaced_matches[0]
     declaration = first_match.declaration
 
-    # Alternatives must not run as well, and covered commands become unnecessary. No steps take their place.
+    # Also remove, without replacement, the alternatives to those commands and the commands whose work the action does.
     alternatives = _list_marked_alternatives(script, selection.step_counts)
     covered = iter_covered(script, declaration, selection.step_counts)
     dropped_indexes = [*covered, *alternatives]
     step_counts = dict.fromkeys(dropped_indexes, 0) | selection.step_counts
     dropped_changes = script.changing.intersection(dropped_indexes)
-    changes = sorted(dropped_changes.union(selection.step_counts))
-    covered_steps = _limit_length(script, iter_covered_steps(script, declaration.command, changes, surroundings))
+    removed_changes = sorted(dropped_changes.union(selection.step_counts))  # without read-only lookups
+    # The action can make commands in neighbouring playbook steps unnecessary too.
+    neighbours = iter_covered_steps(script, declaration.command, removed_changes, surroundings)
+    covered_steps = _limit_length(script, neighbours)
 
     notes = list(_iter_notes(replaced_matches))
     if alternatives:
@@ -117,6 +126,8 @@ def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surr
     further_count = count_automated_commands(step_counts) - 1
     if further_count:
         title += f" and {further_count} more"
+
+    # An exact offer can be applied without asking, so it must be harmless and have no options, target or inputs.
     is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
     has_values = first_match.other_options or get_known_value(first_match, TARGET_PARAMETER) or selection.inputs
     needs_review = has_values or is_destructive
@@ -126,7 +137,7 @@ def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surr
         steps=tuple(selection.steps),
         provider=declaration.provider.slug,
         provider_name=declaration.provider.name,
-        commands=tuple(script.invocations[index].text for index in changes),
+        commands=tuple(script.invocations[index].text for index in removed_changes),
         inputs=selection.inputs,
         destructive=is_destructive,
         rolls_back=_is_rollback(first_match),
@@ -147,13 +158,14 @@ def _is_rollback(match: Match) -> bool:
     action = match.declaration.action
     if action.serves_traffic or match.declaration.command.rolls_back:
         return True
-    step = build_steps(match, {})[0]
-    name_and_parameters = f"{step['name']} {step.get('with')}"
+    step = build_steps(match, {})[0]  # the playbook step that would replace the command
+    parameters = step.get("with")
+    name_and_parameters = f"{step['name']} {parameters}"
     return action.changes_release and bool(ROLLBACK_VALUE_RE.search(name_and_parameters))
 
 
 def _find_url_checks(script: Script) -> list[Offer]:
-    """Return one offer that turns the script's URL requests into check steps, or an empty list if it has none."""
+    """Return one suggestion (`Offer`) to replace the script's URL requests with check steps, or [] if it has none."""
     checks = {}
     for index, invocation in enumerate(script.invocations):
         if check := build_url_check(invocation):
@@ -172,22 +184,23 @@ def _find_url_checks(script: Script) -> list[Offer]:
         title=str(steps[0]["name"]) if len(steps) == 1 else f"Check {len(steps)} URLs",
         steps=tuple(steps),
         commands=tuple(script.invocations[index].text for index in checks),
-        exact=_is_sole_command(script),
+        exact=_is_sole_command(script),  # an exact offer can be applied without asking the user
         note="The portal checks that the URL responds successfully. It does not check the content.",
-        step_counts=dict.fromkeys(checks, 1),
+        step_counts=dict.fromkeys(checks, 1),  # one step replaces each request
     )
     return [offer]
 
 
 def _select_steps(script: Script, matches: Mapping[int, Match]) -> _Selection:
-    """Select the matches that become steps.
+    """Decide which of the matched commands become automated steps. `matches` is keyed by command index.
 
-    Consecutive commands with the same subject and the same steps are variants, and are replaced together. Only the
-    first of several marked alternatives is used. A command that has an earlier one's title but other parameters may be
-    an unmarked alternative, so it stays manual.
+    - Consecutive commands that do the same job (variants) are replaced by one set of steps.
+    - Of the branches that comments such as `# Option 2` mark as alternatives, only the first is automated.
+    - A command whose step would repeat an earlier step's name or parameters may be an unmarked alternative, so it
+      stays manual.
     """
     selection = _Selection()
-    first_branches: dict[int, Branch] = {}
+    first_branches: dict[int, Branch] = {}  # the first matched branch in each group of alternatives
     previous: int | None = None  # the index of the preceding change, if that was replaced
     for index in sorted(script.changing.union(matches)):
         if index not in matches:
@@ -220,7 +233,11 @@ def _is_variant(script: Script, index: int, other_index: int) -> bool:
 
 
 def _list_marked_alternatives(script: Script, step_counts: Mapping[int, int]) -> list[int]:
-    """Return the indexes of changing commands that comments mark as alternatives to those in `step_counts`."""
+    """Return the indexes of the changing commands that are alternatives to the ones being automated.
+
+    The keys of `step_counts` are the automated commands' indexes. Comments such as `# Option 2` divide a script into
+    branches, so automating a command under `# Option 1` returns the commands under `# Option 2`.
+    """
     selected_by_group: dict[int, Branch] = {}  # branches in the same group are alternatives to each other
     for index in step_counts:
         branch = script.branches[index]
@@ -235,17 +252,19 @@ def _list_marked_alternatives(script: Script, step_counts: Mapping[int, int]) ->
 
 
 def _leaves_possible_alternative(script: Script, offer: Offer) -> bool:
-    """Return whether a rollback or a destructive action would run in addition to another command of its kind.
+    """Return whether automating a rollback or a destructive command could run it alongside another of its kind.
 
-    The other command may be an unmarked alternative, or be for a workload that the connection does not cover.
+    That is unsafe, because the author may have meant the two as alternatives, or the other may be for a workload that
+    the connection does not cover. `offer` is the proposed automation, and its `key` is "<connection role>.<action>".
     """
     if not offer.destructive and not offer.rolls_back:
         return False
     if offer.destructive and count_automated_commands(offer.step_counts) > 1:
         return True
 
-    remaining = script.changing.difference(offer.step_counts)  # indexes of the changes that stay manual
-    for index in remaining.intersection(script.matches):
+    replaced_indexes = offer.step_counts.keys()
+    remaining = script.changing.difference(replaced_indexes)  # indexes of the changes that stay manual
+    for index in remaining.intersection(script.matches):  # those that some provider action recognises
         declaration = script.matches[index].declaration
         is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
         is_same_action = declaration.use == offer.key
@@ -277,14 +296,18 @@ def _is_sole_command(script: Script) -> bool:
     if len(script.invocations) != 1:
         return False
     prefix, command, suffix = script.markdown.strip().partition(script.invocations[0].text)
-    sets_variable = re.match(r"\w+=", command)
-    if not command or sets_variable:
+    if not command:  # the command does not appear verbatim in the Markdown
+        return False
+    if re.match(r"\w+=", command):  # `NAME=value command` also sets a variable, so it is more than the command
         return False
     return bool(COMMAND_WRAPPING_RE.fullmatch(prefix) and COMMAND_WRAPPING_RE.fullmatch(suffix))
 
 
 def _iter_notes(matches: Sequence[Match]) -> Iterator[str]:
-    """Yield sentences about the connection that the action needs, and about how it differs from the commands."""
+    """Yield notes for a user who is about to replace the matched shell commands with one provider action.
+
+    They say which connection the action needs, and how it differs from the commands.
+    """
     first_match = matches[0]
     declaration = first_match.declaration
     providers = " or ".join(list_provider_names(declaration))
@@ -297,7 +320,7 @@ def _iter_notes(matches: Sequence[Match]) -> Iterator[str]:
     yield f"The command is for {providers}{details}."
 
     titles = _deduplicate(format_title(match) for match in matches)
-    if declaration.action.serves_traffic:
+    if declaration.action.serves_traffic:  # the action switches the live release
         if len(titles) > 1:
             other_titles = "; ".join(titles[1:MAX_LISTED])
             yield f"This step also says: {other_titles}. The action rolls back only what the connection covers."
