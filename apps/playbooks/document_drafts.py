@@ -53,7 +53,8 @@ def list_drafts(document: Document) -> Sequence[Revision]:
 
 def find_detached(document: Document, revisions: Collection[Revision]) -> set[Revision]:
     """Return the revisions that an import must not overwrite: those edited, sent for review or published since."""
-    records = {record["slug"]: record for record in document.import_report.get("drafts", {}).values()}
+    import_records = document.import_report.get("drafts", {})  # the hashes of each draft as it was imported
+    records = {record["slug"]: record for record in import_records.values()}
     playbooks = [revision.playbook for revision in revisions]
     ids_in_review = {open_review.revision.pk for open_review in review.list_open_reviews(playbooks)}
     detached = set()
@@ -71,7 +72,10 @@ def find_deleted_keys(document: Document) -> set[int]:
 
 
 def list_stored_drafts(document: Document, outline: Outline | None) -> list[StoredDraft]:
-    """Return the remaining revisions of a document, each with the part of the outline that describes it."""
+    """Return the revisions imported from a document, each paired with its procedure in the parsed `outline`.
+
+    A revision is left unpaired if it has changed since the import, or if its procedure is now parsed differently.
+    """
     revisions = list_drafts(document)
     detached = find_detached(document, revisions)  # edited, in review or published since the import
     keys_by_slug = get_draft_keys(document)
@@ -89,7 +93,9 @@ def list_stored_drafts(document: Document, outline: Outline | None) -> list[Stor
 
 
 def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> DraftRecords:
-    """Create, update or discard the draft of each imported procedure, and return a record of each by draft key.
+    """Create, update or discard the draft of each imported procedure, and return the import record of each.
+
+    A record has the draft's slug, name and hashes, and is keyed by the procedure's first line in the document.
 
     A draft that was edited, sent for review or published is detached, and is never overwritten. Raises
     `ApplicationError` if only detached drafts would change.
@@ -109,7 +115,7 @@ def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> Dr
         if revision is None:
             continue
         if revision in detached:
-            # "hash" is what the import stored. "latest" is what it would have stored last time.
+            # Compare with the content that was imported ("hash") and that the previous import produced ("latest").
             latest_hash = content_hash(replace(definition, slug=record["slug"])) if definition else ""
             records[key] = record | {"latest": latest_hash}
             if latest_hash not in (record["hash"], record.get("latest")):
@@ -152,7 +158,10 @@ def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> Dr
 
 
 def _match_records(document: Document, imported: ImportResult) -> dict[int, dict[str, str]]:
-    """Return the stored draft records by their procedure's first line, re-keying those whose procedure has moved."""
+    """Return the previous import's draft records, keyed by the line on which each procedure now starts.
+
+    A procedure that has moved to another line is recognised by its slug or its name.
+    """
     records = {int(key): record for key, record in document.import_report.get("drafts", {}).items()}
     for key, definition in imported.definitions.items():
         if key in records:
@@ -182,14 +191,15 @@ def _digest_text(revision: Revision) -> str:
 
 
 def _digest_steps(draft: Draft) -> str:
-    """Return a hash of the draft's steps, used to detect that the document is now read differently."""
+    """Return a hash of the draft's steps, to detect that parsing the document now gives different steps."""
     steps = []
     for step in draft.steps:
-        offer_key = step.accepted_offer.key if step.accepted_offer else None
-        steps.append((step.name, step.markdown, offer_key))
-    # These are appended separately, so that drafts without them keep the digest that earlier versions stored.
-    adjustments = [step.line for step in draft.steps if step.is_named_restore or step.covered]
-    return hashlib.sha256(repr([*steps, *adjustments]).encode()).hexdigest()
+        automated_action = step.accepted_offer.key if step.accepted_offer else None
+        steps.append((step.name, step.markdown, automated_action))
+    # Also hash which steps are assumed to be a restore, or have commands that a nearby action makes unnecessary.
+    # They are appended separately, so that drafts without such steps keep the digest that earlier versions stored.
+    adjusted_lines = [step.line for step in draft.steps if step.is_named_restore or step.covered]
+    return hashlib.sha256(repr([*steps, *adjusted_lines]).encode()).hexdigest()
 
 
 def _write_draft(document: Document, revision: Revision | None, definition: Definition, *, by: Person) -> Revision:
@@ -224,6 +234,8 @@ def _is_slug_taken(document: Document, slug: str) -> bool:
     same_slug = Playbook.objects.filter(organisation=document.organisation, slug=slug)
     if not same_slug.filter(revisions__isnull=False).exists():
         return False
+
+    # An earlier version has the same name and mostly the same lines. All default names count as the same name.
     names = UNTITLED_NAMES if document.name in UNTITLED_NAMES else (document.name,)
     earlier_imports = Document.objects.filter(name__in=names, revisions__playbook__in=same_slug).exclude(pk=document.pk)
     latest_import = earlier_imports.order_by("-created_at").first()

@@ -54,10 +54,10 @@ class _Cut:
 def cut_out(
     markdown: str, commands: Sequence[str], invocations: Sequence[Invocation], step_counts: Mapping[int, int]
 ) -> list[str]:
-    """Remove invocations from the Markdown, and split the remaining text wherever automated steps take their place.
+    """Remove commands from a manual step, and return the Markdown before, between and after their automated steps.
 
-    `commands` are the text's logical command lines. `step_counts` has the number of steps that replace each removed
-    invocation, by its index in `invocations`. A text is empty if it leaves nothing to do.
+    `invocations` are the parts of the command lines in `commands`: `a && b` has two. `step_counts` maps the index of
+    each invocation to remove to the number of steps that replace it. A section that leaves nothing to do is empty.
     """
     lines = markdown.split("\n")
     spans = locate_commands(lines, commands)
@@ -95,7 +95,7 @@ def locate_commands(lines: Sequence[str], commands: Sequence[str]) -> list[range
             start = cursor  # assume that it directly follows the previous command
         else:
             cursor = start + len(needle)
-        last_offset = max(start, cursor - 1)
+        last_offset = max(start, cursor - 1)  # the command's last character, or `start` if it was not found
         spans.append(range(get_line_number(start), get_line_number(last_offset) + 1))
     return spans
 
@@ -137,6 +137,7 @@ class _RemainderWriter:
         self.code.append(line)
 
     def finish(self) -> list[str]:
+        """Close any open code block, and return all sections of the remaining instructions."""
         if self.fence:
             self._close_block()
         self._end_text()
@@ -154,11 +155,14 @@ class _RemainderWriter:
         self.fence = ""
 
     def _cut(self, cut: _Cut) -> None:
-        """Drop the text that introduced a removed command. If steps replace the command, start a new text."""
+        """Handle a removed command: drop the comment or clause that introduced it, but keep a warning (`caveat`).
+
+        If automated steps replace the command, end the current section of instructions, so that they can follow it.
+        """
         in_code_block = bool(self.fence)
         starts_paragraph = not self.lines or not self.lines[-1].strip()
         if in_code_block:
-            self.is_cut = True
+            self.is_cut = True  # the block has lost a command
             self._remove_comment(keeps_caveat=cut.has_steps)
         elif cut.caveat:
             self.lines.append(cut.caveat)
@@ -169,14 +173,14 @@ class _RemainderWriter:
 
         if in_code_block:
             self._write_code()
-            # Reopen the block in the next text, repeating its `cd` commands and variable assignments.
+            # Reopen the block in the next section, repeating its `cd` commands and variable assignments.
             self.code = [self.fence, *self.setup[-MAX_SETUP_LINES:]]
         self._end_text()
 
     def _remove_comment(self, *, keeps_caveat: bool) -> None:
         """Delete the comment lines at the end of the code. With `keeps_caveat`, keep a condition or a warning."""
         start = len(self.code)
-        while self.code[start - 1].lstrip().startswith("#"):
+        while self.code[start - 1].lstrip().startswith("#"):  # stops at the opening fence, which is the first line
             start -= 1
         comment = ", ".join(self.code[start:])
         if keeps_caveat and _has_caveat(comment):
@@ -184,9 +188,12 @@ class _RemainderWriter:
         del self.code[start:]
 
     def _write_code(self, closing: str = "") -> None:
-        """Append the current code block to the text, unless removing commands has left it with nothing to do."""
+        """Append the buffered code block to the output lines. `closing` is its original closing fence.
+
+        The block is dropped if commands were removed from it (`is_cut`) and what remains leaves nothing to do.
+        """
         follows_text = any(self.lines)
-        if not self.is_cut and follows_text:  # copy it unchanged
+        if not self.is_cut and follows_text:  # the block is intact and still in its context, so copy it unchanged
             self.lines += [*self.code, closing]
             return
 
@@ -215,9 +222,13 @@ class _RemainderWriter:
         self.lines.append("")
 
     def _end_text(self) -> None:
-        """Store the collected lines as one text. It is stored empty if only a bold label remains."""
+        """Join the buffered lines into a section of instructions, and append it to `texts`.
+
+        A section that is only a bold label, such as “**Rollback**”, becomes empty. A bold sentence or warning is kept.
+        """
         text = "\n".join(self.lines)
-        if self.texts:  # after a replaced command, an alternative such as “Or use the dashboard” no longer applies
+        follows_automated_step = bool(self.texts)
+        if follows_automated_step:  # an alternative such as “Or use the dashboard” no longer applies
             text = PROSE_ALTERNATIVE_RE.sub("", text)
         text = re.sub(r"\n{3,}", "\n\n", text).strip()
         is_instruction = CAVEAT_RE.search(text) or text.endswith((".**", "!**"))
@@ -227,8 +238,10 @@ class _RemainderWriter:
 
 
 def _has_caveat(caption: str) -> bool:
-    """Return whether a caption has a condition, a warning, or a phrase besides the one that introduces its command."""
-    phrases = ASIDE_BREAK_RE.split(INLINE_CODE_RE.sub("code", caption))
+    """Return whether the text before a command does more than introduce it, such as giving a condition or a warning."""
+    masked = INLINE_CODE_RE.sub("code", caption)  # punctuation in inline code must not split a phrase
+    phrases = ASIDE_BREAK_RE.split(masked)
+    # One statement introduces the command. Single words and openers such as “To go back,” are not statements.
     statements = [phrase for phrase in phrases if SEVERAL_WORDS_RE.search(phrase) and not ADVERBIAL_RE.match(phrase)]
     return len(statements) > 1 or bool(CAVEAT_RE.search(caption))
 
@@ -253,12 +266,12 @@ def _remove_described_alternatives(code: Sequence[str]) -> list[str]:
 
 
 def _is_idle(code: Sequence[str]) -> bool:
-    """Return whether the code only changes directory or sets variables, and so leaves nothing to do."""
+    """Return whether the code leaves nothing to do: it has only `cd` commands, assignments and their comments."""
     lines = [line.strip() for line in code]
     for line, next_line in pairwise([*lines, ""]):
-        # A comment is an instruction in itself if it has a warning, or if no line follows it.
-        is_caption = line.startswith("#") and bool(next_line) and not CAVEAT_RE.search(line)
-        if not line or is_caption:
+        # A comment counts as something to do if it has a warning, or if there is no line after it to describe.
+        describes_next_line = line.startswith("#") and bool(next_line) and not CAVEAT_RE.search(line)
+        if not line or describes_next_line:
             continue
         if not all(_is_setup(command) for command in line.split(" && ")):
             return False
@@ -292,22 +305,23 @@ def _iter_command_text(lines: Sequence[str]) -> Iterator[str]:
 def _split_paragraphs(lines: Sequence[str], cut_lines: Collection[int]) -> Iterator[str]:
     """Yield the lines, re-wrapped so that a command can be removed together with the clause that introduces it.
 
-    A paragraph that includes one of `cut_lines` gets one line per clause. One that ends in a colon becomes one line.
+    `cut_lines` are the numbers of the lines with a command to remove. A paragraph that includes one gets one line per
+    clause. A paragraph that ends in a colon may introduce a code block, so it is joined into one line.
     """
-    stands_alone = []
+    standalone_lines = set()  # code and blank lines, which are never joined with their neighbours
     paragraph_starts = []
-    is_paragraph_open = False
     for number, (line, is_code) in enumerate(zip(lines, _mark_code(lines), strict=True)):
-        is_standalone = is_code or not line.strip() or _is_bare_command(line)
-        stands_alone.append(is_standalone)
-        if is_standalone or not is_paragraph_open or BLOCK_START_RE.match(line):
+        follows_prose = number > 0 and number - 1 not in standalone_lines
+        if is_code or not line.strip() or _is_bare_command(line):
+            standalone_lines.add(number)
             paragraph_starts.append(number)
-        is_paragraph_open = not is_standalone
+        elif not follows_prose or BLOCK_START_RE.match(line):
+            paragraph_starts.append(number)
 
     for start, end in pairwise([*paragraph_starts, len(lines)]):
         continuation_lines = [line.strip() for line in lines[start + 1 : end]]
         paragraph = " ".join([lines[start].rstrip(), *continuation_lines])
-        if stands_alone[start]:
+        if start in standalone_lines:
             yield lines[start]
         elif any(number in cut_lines for number in range(start, end)):
             yield from _split_clauses(paragraph)
@@ -338,7 +352,11 @@ def _split_clauses(paragraph: str) -> list[str]:
 def _rewrite(
     lines: Sequence[str], commands: Sequence[str], invocations: Sequence[Invocation], step_counts: Mapping[int, int]
 ) -> Iterator[str | _Cut]:
-    """Yield the lines, with a `_Cut` marker in place of each invocation whose index is in `step_counts`."""
+    """Yield the Markdown lines, with a `_Cut` marker in place of each invocation that is being removed.
+
+    An invocation is one part of a command line such as `a && b`; its `line` is that line's index in `commands`.
+    The keys of `step_counts` are the indexes of the invocations to remove.
+    """
     spans = locate_commands(lines, commands)
     is_code = _mark_code(lines)
     by_first_line: dict[int, dict[int, Invocation]] = defaultdict(dict)
@@ -360,8 +378,11 @@ def _rewrite(
 def _rewrite_line(
     line: str, invocations: Mapping[int, Invocation], step_counts: Mapping[int, int], *, is_code: bool
 ) -> Iterator[str | _Cut]:
-    """Yield a `_Cut` for each of the line's invocations in `step_counts`, and new lines for the others."""
-    caveat = "" if is_code else _format_caveat(line)
+    """Split a line such as `a && b` into a `_Cut` marker for each removed command, and new lines for the others.
+
+    `step_counts` maps the index of each removed command to the number of automated steps that replace it.
+    """
+    caveat = "" if is_code else _format_caveat(line)  # a condition or warning in the prose, which must be kept
     setup: list[Invocation] = []  # `cd` commands and assignments, which each later part of the line repeats
     for is_removed, indexes in groupby(invocations, key=lambda index: index in step_counts):
         if is_removed:
@@ -372,7 +393,7 @@ def _rewrite_line(
         command = join_invocations([*setup, *remaining])
         if is_code:
             yield command
-        elif not all(_is_setup(invocation.text) for invocation in remaining):
+        elif not all(_is_setup(invocation.text) for invocation in remaining):  # setup alone is no instruction
             yield f"Run `{command}`."
         setup += [invocation for invocation in remaining if _is_setup(invocation.text)]
 

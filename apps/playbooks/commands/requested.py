@@ -22,7 +22,10 @@ ANNOUNCEMENT = "{playbook.name}: {incident.title}. {rollback.url}"
 
 
 def _declare(use: str, title: str, fields: dict[str, Any], *next_steps: dict[str, Any], **input_titles: str) -> Offer:
-    """Return an offer whose first step runs the action `use`. Each keyword argument declares a required input."""
+    """Return an offer to replace a manual step with the action `use`, followed by `next_steps`.
+
+    `fields` are extra playbook fields of the first step. Each keyword argument is a required input's name and title.
+    """
     first_step = {"name": title, "use": use, **fields}
     return Offer(
         key=use,
@@ -77,9 +80,10 @@ def is_offer_key(key: str) -> bool:
 
 
 def build_requested_offer(key: str, name: str, script: Script, surroundings: Surroundings) -> Offer | None:
-    """Return the conversion of a step to the action `key`, or None if that action cannot be requested.
+    """Return an offer to automate the manual step `name` with the action `key`, which the author has chosen.
 
-    It replaces the step's commands for that action, even if they are not equivalent, or else the whole step.
+    If the step always runs commands that match the action, only those are replaced, even if they are not equivalent.
+    Otherwise the whole step is. Returns None if the action cannot be chosen or the step is too long to replace.
     """
     offer = REQUESTABLE_OFFERS.get(get_standard_name(key))
     if offer is None or len(script.markdown) > MAX_REPLACED_LENGTH:
@@ -88,6 +92,8 @@ def build_requested_offer(key: str, name: str, script: Script, surroundings: Sur
     is_conditional = any(script.invocations[index].is_conditional for index in matches)
     if matches and not is_conditional:
         return build_offer(script, matches, surroundings)
+
+    # Use the action's standard steps, with the chat channel or feature flag that the text names, if any.
     parameters = _find_parameters(key, f"{name}\n{script.markdown}")
     if not parameters:
         return offer

@@ -138,12 +138,14 @@ def assess(markdown: str, *, assumes_worst: bool = True) -> Assessment:
     if RESTORE_INSTRUCTION_RE.search(markdown):
         possible_level = RESTORES
     level = max(known_level, possible_level) if assumes_worst else known_level
-    goes_back = any(ROLLBACK_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text) for command in commands)
+    has_rollback_command = any(
+        ROLLBACK_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text) for command in commands
+    )
     return Assessment(
         destructive=level >= DESTRUCTIVE,
         loses_data=level >= LOSES_DATA,
         restores=level == RESTORES,
-        rolls_back=goes_back or level == RESTORES,
+        rolls_back=has_rollback_command or level == RESTORES,
         unsure=possible_level > known_level,
     )
 
@@ -153,6 +155,7 @@ def _get_known_level(command: Command) -> int:
     if RESTORE_RE.match(command.text) or _names_data_restore(command):
         return RESTORES
     if command.is_sql or CLIENT_RE.match(command.text):
+        # `command.input` is "< FILE" or the command that is piped in. These commands show what they send.
         is_literal = command.input.startswith(("echo ", "printf ", "yes"))
         # The content of a file is unknown, so feeding one to a database client counts as a restore.
         has_unknown_input = bool(command.input) and not is_literal
@@ -160,6 +163,7 @@ def _get_known_level(command: Command) -> int:
         if has_unknown_input or RESTORE_STATEMENT_RE.search(script):
             return RESTORES
         deletions = DELETE_STATEMENT_RE.finditer(script)
+        # The group "keeps_data" matches statements such as DROP INDEX, which delete no rows.
         levels = [DESTRUCTIVE if deletion["keeps_data"] else LOSES_DATA for deletion in deletions]
         return max(levels, default=SAFE)
     if DATA_LOSS_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text):
@@ -179,13 +183,16 @@ def _get_possible_level(command: Command) -> int:
 
 
 def _find_restore_subcommands(command: Command) -> list[str]:
-    """Return the command's words through a `restore` subcommand and the word after it, or [] if it is no restore."""
+    """Return the program and its subcommands if they name a restore, or else [].
+
+    The result ends one word after the restore verb: `tool db restore backup x` gives `tool db restore backup`.
+    """
     words = [word for word in command.text.lower().split(" ") if not word.startswith("-")]
     if command.is_sql or not words:
         return []
     program = words[0]
     subcommands = words[1 : MAX_SUBCOMMANDS + 1]
-    if OTHER_PROGRAM_RE.fullmatch(program):
+    if OTHER_PROGRAM_RE.fullmatch(program):  # `git restore` and `dotnet restore` do not restore data
         return []
 
     for index, word in enumerate(subcommands):

@@ -38,11 +38,12 @@ class Script:
 
     @cached_property
     def branches(self) -> list[Branch]:
-        """For each invocation, the alternative (such as `# Option 2`) that its first source line belongs to."""
+        """For each invoked command, the runbook alternative (such as `# Option 2`) under which it is written."""
         lines = self.markdown.split("\n")
         branch_by_line = list_branches(lines)
-        spans = locate_commands(lines, self.commands)
-        first_lines = [spans[invocation.line].start for invocation in self.invocations]
+        command_spans = locate_commands(lines, self.commands)
+        # `invocation.line` is an index into `self.commands`, not a line number.
+        first_lines = [command_spans[invocation.line].start for invocation in self.invocations]
         return [branch_by_line[number] for number in first_lines]
 
     @cached_property

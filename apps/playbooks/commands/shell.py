@@ -142,10 +142,12 @@ def is_command(line: str) -> bool:
         is_lowercase_statement = first_word.islower() and line.endswith(";")
         return first_word.isupper() or is_lowercase_statement
     if ASSIGNMENT_RE.match(first_word):
+        # Accept `TAG=$(git describe)` and `ENV=prod make deploy`, but not a setting such as `TIMEOUT=30`.
         variable, _, _ = first_word.partition("=")
         if not variable.isupper():
             return False
         return "$(" in line or any(EXECUTABLE_RE.fullmatch(word) for word in line.split())
+    # PROSE_RE excludes sentences that start with a program's name, such as “make sure that …”.
     return bool(EXECUTABLE_RE.fullmatch(first_word)) and not PROSE_RE.match(line)
 
 
@@ -187,7 +189,8 @@ def _read_block(lines: Iterator[str], marker: str, *, is_quoted: bool) -> str:
         if unquoted.startswith(marker):
             break
         body.append(unquoted if is_quoted else line)
-    return "\n".join(body).replace("\0", "\n")  # restores the line break of each CONTINUATION_MARKER
+    # The caller masked the line break of each backslash continuation as NUL.
+    return "\n".join(body).replace("\0", "\n")
 
 
 def _find_in_prose(line: str) -> Iterator[str]:
@@ -196,8 +199,9 @@ def _find_in_prose(line: str) -> Iterator[str]:
         yield from _find_in_code_spans(line)
         return
     text = INSTRUCTION_PREFIX_RE.sub("", line).strip()
-    has_shell_syntax = re.search(r" -|[/<|=;$]", text)
-    looks_like_code = has_shell_syntax or line.startswith("    ")
+    has_shell_syntax = re.search(r" -|[/<|=;$]", text)  # an option, a path, an operator or a variable
+    is_indented_code = line.startswith("    ")
+    looks_like_code = has_shell_syntax or is_indented_code
     if looks_like_code and is_command(text):
         yield PROMPT_RE.sub("", text)
 
@@ -217,22 +221,27 @@ def _find_in_code_spans(line: str) -> Iterator[str]:
 
         code = PROMPT_RE.sub("", span[1]).strip()
         # A single word usually just names a program or a file, unless the text says to run it.
+        # `./script` and Redis's FLUSHALL and FLUSHDB are complete commands.
         is_name = " " not in code and not code.startswith(("./", "FLUSH"))
         if is_name and not lead_in.lower().endswith(("run ", "execute ")):
             continue
-        is_unknown_command = UNKNOWN_COMMAND_RE.match(code) and " -" in code
-        if is_command(code) or is_unknown_command:
+        is_unknown_program_with_option = UNKNOWN_COMMAND_RE.match(code) and " -" in code
+        if is_command(code) or is_unknown_program_with_option:
             yield code
 
 
 def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
-    """Yield the commands in a fenced code block, without prompts or output. `intro` is the prose before it."""
+    """Yield the commands in a fenced code block, without prompts or output. `intro` is the prose before it.
+
+    The body of a here-document counts as commands only if it is fed to a shell or a database client.
+    """
     without_comments = COMMENT_LINE_RE.sub("", body)
     unwrapped = CONTINUATION_RE.sub(" ", without_comments)
     lines = [line.strip() for line in LINE_RE.findall(unwrapped) if line.strip()]
     is_session = any(line.startswith("$ ") for line in lines)
     is_script = bool(SHELL_LANGUAGE_RE.fullmatch(language))
-    is_unlabelled = language in {"", "console"} and not OUTPUT_INTRO_RE.search(intro)
+    # A block without a language may hold commands, unless the prose introduces it as output.
+    may_hold_commands = language in {"", "console"} and not OUTPUT_INTRO_RE.search(intro)
 
     def is_runnable(line: str) -> bool:
         if PROMPT_RE.match(line):
@@ -241,7 +250,8 @@ def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
             return False
         if is_script or is_command(line):
             return True
-        return is_unlabelled and bool(UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line))
+        resembles_command = UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line)
+        return may_hold_commands and bool(resembles_command)
 
     heredoc_terminator = ""  # empty outside a here-document
     is_heredoc_script = False
@@ -255,11 +265,14 @@ def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
         yield PROMPT_RE.sub("", line)
         if heredoc := HEREDOC_RE.search(line):
             heredoc_terminator = heredoc[1]
-            is_heredoc_script = bool(SHELL_OR_DATABASE_RE.search(line))  # for any other program, it is data
+            is_heredoc_script = bool(SHELL_OR_DATABASE_RE.search(line))
 
 
 def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
-    """Split a command line into simple commands, including those in `$(...)` and in quoted scripts."""
+    """Split a command line into simple commands, including those in `$(...)` and in quoted scripts.
+
+    `stdin` is the line's input: "< FILE", or the command piped into it. SQL and too deeply nested lines are not split.
+    """
     line = PROMPT_RE.sub("", line)
     line = OPAQUE_RE.sub("BLANK", line).strip()  # masks placeholders such as <host>, which are not redirections
     if depth > MAX_NESTING or SQL_RE.match(line):
@@ -267,12 +280,16 @@ def parse(line: str, stdin: str = "", depth: int = 0) -> Iterator[Command]:
         return
     for script in SUBSTITUTION_RE.findall(line):
         if not script.startswith("("):  # $((...)) is arithmetic
-            yield from parse(script, "", depth + 1)
-    yield from _split_at_operators(SUBSTITUTION_RE.sub("OUTPUT", line), stdin, depth)
+            yield from parse(script, stdin="", depth=depth + 1)
+    outer_line = SUBSTITUTION_RE.sub("OUTPUT", line)  # a dummy word replaces each `$(...)` that was parsed above
+    yield from _split_at_operators(outer_line, stdin, depth)
 
 
 def _split_at_operators(line: str, stdin: str, depth: int) -> Iterator[Command]:
-    """Yield the commands between pipes, `&&`, `;` and similar operators, each with the source of its input."""
+    """Yield the commands between pipes, `&&`, `;` and similar operators, each with the source of its input.
+
+    The source is "< FILE" for a redirection, the previous command's text after a pipe, and otherwise `stdin`.
+    """
     words: list[str] = []
     source = stdin
     redirection = ""  # the operator whose target is the next word
@@ -298,7 +315,8 @@ def _split_at_operators(line: str, stdin: str, depth: int) -> Iterator[Command]:
             commands = list(_unwrap(words, source, depth))
             yield from commands
             if writes_file:
-                yield Command("tee")  # stands for the write, so that the line does not count as read-only
+                # Report `> FILE` as a synthetic `tee` command, so that the line does not count as read-only.
+                yield Command("tee")
             is_pipe = operator in {"|", "|&"}
             source = commands[-1].text if commands and is_pipe else stdin
             words = []
@@ -325,24 +343,32 @@ def _unwrap(words: list[str], stdin: str, depth: int) -> Iterator[Command]:
         yield Command(" ".join(words), stdin)
         return
 
-    # A word with spaces was quoted. It is a script, unless it is an assignment as in `NAME="a b" command`.
-    is_leading_assignment = len(inner) > 1 and ASSIGNMENT_RE.match(inner[0])
-    if " " in inner[0] and not is_leading_assignment:
+    # A word with spaces was quoted. It is a script, as in `ssh web1 "a && b"`, unless it sets a variable for the
+    # command after it, as in `env NAME="a b" command`.
+    first_word = inner[0]
+    is_leading_assignment = len(inner) > 1 and ASSIGNMENT_RE.match(first_word)
+    is_quoted_script = " " in first_word and not is_leading_assignment
+    if is_quoted_script:
         yield from parse(" ".join(inner), stdin, depth + 1)
     else:
         yield from _unwrap(inner, stdin, depth + 1)
 
 
 def _normalise_command(words: list[str]) -> list[str]:
-    """Replace the program's path or alias with its standard name, and drop the options before its subcommand."""
+    """Replace the program's path or alias with its standard name, and drop the options before its subcommand.
+
+    For example, `/usr/bin/kubectl -n shop get pods` becomes `kubectl get pods`.
+    """
     path, *arguments = words
     filename = re.split(r"/|(?<=.)\\", path)[-1]  # a leading backslash is not a path separator
     program = filename.lower().removesuffix(".exe")
     words = ALIASES.get(program, program).split(" ") + arguments
     for _ in range(2):  # options can appear at two levels: docker --context x compose -f y up
-        if prefix := GLOBAL_OPTIONS_RE.match(" ".join(words[:3])):
-            prefix_length = len(prefix.group().split(" "))
-            words = words[:prefix_length] + _skip_options(words[prefix_length:], program=words[0])
+        opening = " ".join(words[:3])  # enough to recognise the longest name, `docker compose`
+        if tool_name := GLOBAL_OPTIONS_RE.match(opening):
+            name_word_count = len(tool_name.group().split(" "))
+            subcommand = _skip_options(words[name_word_count:], program=words[0])
+            words = words[:name_word_count] + subcommand
     return words
 
 
@@ -351,20 +377,21 @@ def _find_wrapped_command(words: list[str]) -> list[str]:
     program = words[0]
     opening = " ".join(words[:4])  # enough to recognise the longest wrapper
     separator_index = next((index for index, word in enumerate(words) if word in {"--", "--command"}), None)
-    if separator_index and REMOTE_COMMAND_RE.match(opening):
+    if separator_index and REMOTE_COMMAND_RE.match(opening):  # as in `kubectl exec POD -- COMMAND`
         return words[separator_index + 1 :]
 
     wrapper = WRAPPER_RE.match(opening)
     if not wrapper:
         return []
-    wrapper_length = len(wrapper.group().split(" "))
-    operands = _skip_options(words[wrapper_length:], program)
+    wrapper_words = wrapper.group().split(" ")
+    operands = _skip_options(words[len(wrapper_words) :], program)
     if wrapper["host"]:  # the first operand is a host or a container
         return _skip_options(operands[1:], program)
     return operands
 
 
 def _skip_options(words: list[str], program: str) -> list[str]:
+    """Return `words` without the leading options of `program` and their values."""
     index = 0
     while index < len(words) and words[index].startswith("-"):
         takes_value = VALUE_OPTION_RE.fullmatch(f"{program} {words[index]}")

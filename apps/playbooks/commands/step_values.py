@@ -58,6 +58,7 @@ def build_steps(match: Match, inputs: dict[str, Fields]) -> list[Fields]:
         step["with"] = parameters
     steps = [step]
     if command.next_action:
+        # Some commands need a second action to complete them. Its parameters are templates over those of the first.
         title = next(action.title for action in declaration.provider.actions if action.name == command.next_action)
         next_parameters = {name: value.format_map(parameters) for name, value in command.next_values.items()}
         steps.append({"name": title, "use": f"{declaration.role}.{command.next_action}", "with": next_parameters})
@@ -70,6 +71,7 @@ def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) 
     declaration = match.declaration
     words = match.values.get(name, [])
     if name == TARGET_PARAMETER and declaration.action.serves_traffic:
+        # An action that switches traffic always uses the run's target, whichever release the runbook names.
         return "{target.reference}"
     if keys := match.values.get(f"{name}.key"):  # the parameter is a mapping
         entries = zip(keys, match.values[f"{name}.value"], strict=True)
@@ -77,9 +79,10 @@ def _build_value(match: Match, parameter: Parameter, inputs: dict[str, Fields]) 
 
     is_connection_setting = any(setting.name == name for setting in declaration.provider.settings)
     if is_connection_setting and not parameter.required:
-        # The connection supplies the value if the command has none, a placeholder, or a label selector.
-        is_indirect = any(BLANK_RE.search(word) or "=" in word for word in words)
-        if not words or is_indirect:
+        # Leave the value to the connection's setting, unless the command gives a literal one. A blank (`<name>`) or a
+        # label selector (`app=web`) is not a literal.
+        has_blank_or_selector = any(BLANK_RE.search(word) or "=" in word for word in words)
+        if not words or has_blank_or_selector:
             return None
         return ", ".join(words)
     if not words:
@@ -91,17 +94,18 @@ def _convert_words(parameter: Parameter, words: Sequence[str], inputs: dict[str,
     """Convert command-line words to the parameter's type, or to an input that the proposer fills in."""
     if parameter.kind == "number" and re.fullmatch(r"[0-9]{1,9}", words[0]):
         return int(words[0])
-    # A time or a backup name in a runbook is only an example.
+    # A time, a backup name or a non-numeric count in a runbook is only an example, so the proposer must supply it.
     if parameter.kind in ("number", "time") or parameter.is_backup:
         return _add_parameter_input(parameter, inputs)
     values = [_replace_blanks(word, parameter.name, inputs) for word in words]
-    return values if parameter.kind == "list" else values[-1]
+    return values if parameter.kind == "list" else values[-1]  # of a repeated option, the last value wins
 
 
 def _replace_blanks(value: str, name: str, inputs: dict[str, Fields]) -> str:
-    """Replace blanks such as `<tag>` or `$TAG`, and example revisions, with playbook placeholders.
+    """Replace the parts of a command argument that a reader would fill in with playbook placeholders.
 
-    A blank like `<previous-version>` becomes the rollback target. The others become inputs, added to `inputs`.
+    `<previous-version>` becomes `{target.version}`. Other blanks, such as `<tag>` or `$TAG`, become inputs and are
+    added to `inputs`. An example such as `v1.2.3`, or a `$(command)`, becomes an input named after parameter `name`.
     """
 
     def replace_blank(match: re.Match[str]) -> str:
@@ -115,9 +119,10 @@ def _replace_blanks(value: str, name: str, inputs: dict[str, Fields]) -> str:
         words = _split_words(blank)
         if is_command_substitution or not words:
             return _add_named_input(_split_words(name), inputs)
-        names_target = any(word in TARGET_WORDS for word in words)
-        if names_target and words[-1] in TARGET_PLACEHOLDERS:
-            return TARGET_PLACEHOLDERS[words[-1]]
+        refers_to_target = any(word in TARGET_WORDS for word in words)  # such as "previous" or "stable"
+        attribute = words[-1]  # such as "version" or "commit"
+        if refers_to_target and attribute in TARGET_PLACEHOLDERS:
+            return TARGET_PLACEHOLDERS[attribute]
         return _add_named_input(words, inputs)
 
     if EXAMPLE_REVISION_RE.fullmatch(value):

@@ -16,9 +16,14 @@ CHECK_SECONDS = 180
 
 
 def build_url_check(invocation: Invocation) -> dict[str, object] | None:
-    """Return the equivalent check, or None unless the invocation only requests a URL that the portal can reach."""
-    if len(invocation.pipeline) != 1 or invocation.wrapper or invocation.is_conditional:
+    """Convert a plain `curl URL` command to the fields of a playbook URL check. Return None for any other command.
+
+    The URL must be public or under the environment's URL, so that the portal can reach it.
+    """
+    is_direct_command = len(invocation.pipeline) == 1 and not invocation.wrapper  # no pipe, and not run through ssh
+    if not is_direct_command or invocation.is_conditional:
         return None
+    # Ignore options such as `-sS` and `--fail`. With any other option, more than `curl URL` remains.
     operands = [word for word in invocation.words if not OUTPUT_OPTION_RE.fullmatch(word)]
     if len(operands) != 2:
         return None
@@ -29,8 +34,9 @@ def build_url_check(invocation: Invocation) -> dict[str, object] | None:
     # The URL may start with a placeholder for the environment's URL, such as `<public URL>`.
     base_url = next((prefix for prefix in ENVIRONMENT_URLS if url.startswith(prefix)), "")
     path = url.removeprefix(base_url)
-    redirects_output = ">" in invocation.text.replace(base_url, "")
-    if BLANK_RE.search(path) or redirects_output:
+    redirects_output = ">" in invocation.text.replace(base_url, "")  # the placeholder's own ">" does not count
+    has_other_placeholder = BLANK_RE.search(path)
+    if has_other_placeholder or redirects_output:
         return None
     if base_url:
         return {"path": path or "/", "within_seconds": CHECK_SECONDS}

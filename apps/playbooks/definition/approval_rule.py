@@ -69,7 +69,7 @@ def get_playbook_impacts(definition: Definition, catalogue: Catalogue) -> frozen
             for provider_action in catalogue.get_actions(step.use):
                 action = provider_action.action
                 possible_steps.append({"role": step.role, "action": step.action, "risk": action.risk})
-                if action.lost:
+                if action.lost:  # the description of the data that the action loses
                     losses.append(action.lost)
     return get_step_impacts(possible_steps, losses)
 

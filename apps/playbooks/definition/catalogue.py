@@ -69,11 +69,15 @@ class Catalogue:
         return self._action_index.get(get_standard_name(use), ())
 
     def get_actions_on(self, use: str, hosts: Collection[str]) -> tuple[ProviderAction, ...]:
-        """Like `get_actions`, but limit a hosting action to these providers if any of them implements it."""
+        """Return the providers' implementations of the action `use`, such as "hosting.rollback".
+
+        For a hosting action, return only those of the providers in `hosts`, unless none of them implements it.
+        """
         implementations = self.get_actions(use)
         if not use.startswith("hosting."):
             return implementations
-        return tuple(candidate for candidate in implementations if candidate.provider in hosts) or implementations
+        on_hosts = tuple(candidate for candidate in implementations if candidate.provider in hosts)
+        return on_hosts or implementations
 
     def get_hosts(self, definition: Definition) -> frozenset[str]:
         """Return the connected hosting providers of the services that the playbook applies to. Empty if unknown."""

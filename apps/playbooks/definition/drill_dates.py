@@ -29,7 +29,10 @@ def get_next_drill_date(since: datetime | None, definition: Definition) -> date 
 
 
 def add_drill_interval(day: date, every_days: int) -> date:
-    """Return the date of the drill after one on `day`. An interval of roughly whole months ends on a first Friday."""
+    """Return the date of the next drill, `every_days` after `day`.
+
+    An interval close to whole months, such as 90 days, is treated as months, and gives that month's first Friday.
+    """
     months = round(every_days / DAYS_PER_MONTH)
     deviation_days = abs(every_days - months * DAYS_PER_MONTH)
     if months == 0 or deviation_days > LEEWAY_DAYS:

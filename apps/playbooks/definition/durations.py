@@ -26,12 +26,15 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
     durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
     if not durations:
         return 0.0
-    # Hosting providers differ tenfold in speed, so the slowest of them all would be wrong for most teams.
+    # Assume the slowest provider. If the hosting provider is unknown, use the median, as their speeds differ tenfold.
     return median_high(durations) if _is_host_unknown(step, catalogue, hosts) else max(durations)
 
 
 def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str] = ()) -> float:
-    """Return the timeout that a plan gives the step, without a check's hold period, or 0 if it has none."""
+    """Return the step's timeout, or 0 if it has none. It excludes the time for which a check must keep passing.
+
+    An action's default is the longest timeout among its providers. `hosts` limits the hosting providers considered.
+    """
     if step.gives_up_seconds:
         return step.gives_up_seconds
     if isinstance(step, CheckStep):
@@ -41,7 +44,7 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
     timeouts = [candidate.action.timeout_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
     if not timeouts:
         return 0.0
-    # If the hosting provider is unknown, the longest timeout of them all would be wrong for most teams.
+    # If the hosting provider is unknown, use the shortest: the slowest provider's would be too long for most teams.
     return min(timeouts) if _is_host_unknown(step, catalogue, hosts) else max(timeouts)
 
 

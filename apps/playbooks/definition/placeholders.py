@@ -146,7 +146,7 @@ def substitute(template: object, values: Mapping[str, object]) -> Any:
 
 
 def _scan(template: str) -> Iterator[re.Match[str]]:
-    """Yield the placeholders and escapes, skipping the braces that belong to another language."""
+    """Yield each `{placeholder}` and `{{escaped literal}}`, skipping the braces of shell, GitHub or Go syntax."""
     for line in re.finditer(r".+", template):
         is_go_template = bool(_GO_TEMPLATE_RE.search(line.group()))
         for match in _BRACES_RE.finditer(template, line.start(), line.end()):
@@ -156,6 +156,7 @@ def _scan(template: str) -> Iterator[re.Match[str]]:
             if match["name"]:  # {name}
                 is_playbook_syntax = _is_placeholder(match["name"], previous_char)
             else:  # {{escaped}}
+                # `{{{text}}}` always counts as an escape, whatever the text looks like.
                 has_triple_braces = previous_char == "{" and next_char == "}"
                 is_playbook_syntax = has_triple_braces or _is_escape(match["escaped"], previous_char, is_go_template)
             if is_playbook_syntax:
@@ -171,14 +172,16 @@ def _is_placeholder(name: str, prefix: str) -> bool:
 
 
 def _is_escape(text: str, prefix: str, is_go_template: bool) -> bool:
-    """Return whether `{{text}}` escapes braces, rather than being a GitHub expression or a Go template action.
-
-    `prefix` is the character before it. Needless escapes such as `${{HOST}}` count, as published revisions have them.
-    """
+    """Return whether `{{text}}` stands for the literal `{text}`. `prefix` is the character before the braces."""
     if prefix == "$":
+        # `${{ secrets.TOKEN }}` is GitHub Actions syntax. `${{HOST}}` is an escape: `${HOST}` does not need one, but
+        # published playbooks contain it.
         return not _GITHUB_EXPRESSION_RE.match(text) and " " not in text
+    if _GO_ACTION_RE.match(text):  # unmistakable Go template syntax, such as `{{json .State}}`
+        return False
+    # `{{.name}}`, `{{else}}` and `{{end}}` are Go syntax only on a line that is known to be a Go template.
     is_go_field_or_keyword = is_go_template and re.match(r"\.| ?(?:else|end) ?$", text)
-    return not (_GO_ACTION_RE.match(text) or is_go_field_or_keyword)
+    return not is_go_field_or_keyword
 
 
 def _replace(template: str, render: Callable[[re.Match[str]], str]) -> str:
