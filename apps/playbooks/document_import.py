@@ -174,7 +174,10 @@ def _contains_word(text: str, word: str) -> bool:
 def _apply_changes(
     choices: Choices, changes: ChoiceChanges, outline: Outline, questions: Collection[ImportQuestion]
 ) -> Choices:
-    """Validate the changes against the outline that the author saw, and return the resulting choices."""
+    """Validate the changes against the outline that the author saw, and return the resulting choices.
+
+    Roles classify whole sections and corrections classify single blocks. Both are keyed by line number, as are drafts.
+    """
     sections = {section.line: section for section in outline.root.walk()}
     roles = dict(changes.roles)  # by section line; None restores the preselected role
     discarded = set(changes.discard)
@@ -187,7 +190,7 @@ def _apply_changes(
         if question.kind in SECTION_QUESTIONS:  # the answer is a role
             if answer != question.default:
                 roles |= dict.fromkeys(question.lines, Role(answer))
-            elif question.line in choices.roles:
+            elif question.line in choices.roles:  # back to the default, so undo the earlier override
                 roles |= dict.fromkeys(question.lines, None)
         if answer == DISCARD:
             discarded.add(question.line)
@@ -196,7 +199,7 @@ def _apply_changes(
 
     _validate_corrections(changes.corrections, outline)
     for line, correction in changes.corrections.items():
-        if line in sections and correction in ROLES_BY_CATEGORY:
+        if line in sections and correction in ROLES_BY_CATEGORY:  # correcting a heading sets its section's role
             roles[line] = ROLES_BY_CATEGORY[correction]
 
     unknown_lines = sorted(roles.keys() - sections.keys())
@@ -218,19 +221,21 @@ def _apply_changes(
 
 
 def _validate_corrections(corrections: Mapping[int, str], outline: Outline) -> None:
+    """Check that each override targets a block and names a category, manual execution or an automated action."""
     block_lines = list_block_lines(outline)
     for line, correction in corrections.items():
         if line not in block_lines:
             raise _build_error(f"No block starts at line {line}.", "line")
         is_valid = correction in {*BlockCategory, MANUAL_CHOICE} or is_offer_key(correction)
         if not is_valid:
+            # "wish" is the released name of the API field `treat_as`.
             raise _build_error("Invalid correction for this line.", field_name="wish")
 
 
 def _list_answered_roles(outline: Outline, changes: ChoiceChanges) -> dict[int, Role]:
-    """Return the roles that the new answers assign, by section line.
+    """Return the section roles that the author's new answers assign, keyed by the line of the section's heading.
 
-    Questions about several sections are left out, because their answer need not take effect in each of them.
+    Questions about several sections are skipped, because their answer may validly leave some of them without steps.
     """
     roles = {}
     for question in outline.questions:
@@ -262,7 +267,11 @@ def _check_roles(outline: Outline, roles: Mapping[int, Role | None]) -> None:
 
 
 def _check_offers(outline: Outline, changes: ChoiceChanges) -> None:
-    """Reject a newly accepted offer that does not apply to its step, or that is destructive and unconfirmed."""
+    """Reject a newly accepted offer that does not apply to its step, or that is destructive and unconfirmed.
+
+    An offer is an automated action proposed in place of a manual step. The author accepts it by submitting its key as
+    the correction for the step's line, in the API field that was released as "wish".
+    """
     offers = {}
     for draft in (*outline.drafts, *outline.discarded_drafts):
         for step in draft.steps:
@@ -287,9 +296,9 @@ def _build_error(message: str, field_name: str) -> InvalidInputError:
 
 
 def _save(document: Document, choices: Choices, imported: ImportResult, *, by: Person) -> None:
-    """Rebuild the drafts, and store the choices with the outcome of every line."""
+    """Rebuild the drafts, and store the author's choices and a report of how each source line was imported."""
     records = document_drafts.sync_drafts(document, imported, by=by)
-    # A draft may be stored under another slug than the importer proposed.
+    # Map each slug that the importer proposed to the slug under which the draft was stored, which may differ.
     stored_slugs = {definition.slug: records[str(key)]["slug"] for key, definition in imported.definitions.items()}
     document.corrections = {str(line): correction for line, correction in choices.corrections.items()}
     document.choices = {
@@ -303,8 +312,12 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
     for question in questions:
         draft_slugs = [records[str(key)]["slug"] for key in question.draft_keys]
         question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
+    line_reports = []
+    for entry in imported.entries:
+        draft_slug = stored_slugs.get(entry.draft, "")
+        line_reports.append({**asdict(entry), "draft": draft_slug})
     document.import_report = {
-        "lines": [asdict(entry) | {"draft": stored_slugs.get(entry.draft, "")} for entry in imported.entries],
+        "lines": line_reports,
         "left_out": list(imported.omissions),
         "drafts": records,
         "questions": question_reports,

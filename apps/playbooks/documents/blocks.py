@@ -137,8 +137,8 @@ class _BlockReader:
         return is_only_label or bool(BOLD_LABEL_RE.match(next_line))
 
     def _iter_list_items(self, node: SyntaxTreeNode) -> Iterator[Block]:
-        """Yield the items of a list. A numbered list of several items in a bullet is treated as a separate list."""
-        group = _get_line_range(node).first
+        """Yield one block per list item. A bullet's numbered sublist is split out if it has two or more items."""
+        group = _get_line_range(node).first  # the list's first line identifies its items as siblings
         for item in node.children:
             first_line, last_line = _get_line_range(item)
             if node.type == "ordered_list":
@@ -174,7 +174,10 @@ class _BlockReader:
 
 
 def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
-    """Yield a code block, or one block per step if the steps are numbered or several commented commands roll back."""
+    """Yield a Markdown code block whole, or split into steps at its comments.
+
+    It is split at numbered comments (“# 1. …”), or else at plain comments if it has several rollback commands.
+    """
     lines = node.content.removesuffix("\n").split("\n")
     first_line, last_line = _get_line_range(node)
     first_content_line = first_line + 1 if node.type == "fence" else first_line
@@ -191,7 +194,7 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
         # The first and last parts also span the opening and closing fences.
         top = first_line if start == 0 else first_content_line + start
         bottom = last_line if stop == len(lines) else first_content_line + stop - 1
-        has_code = text.startswith("```") or "\n```" in text
+        has_code = text.startswith("```") or "\n```" in text  # a part with only comments was formatted as prose
         kind = BlockKind.CODE if has_code else BlockKind.TEXT
         yield Block(kind, top, bottom, text, number=step_numbers.get(start, 0), group=first_line)
 
@@ -209,7 +212,9 @@ def _find_step_starts(lines: Sequence[str]) -> list[int]:
         return []
 
     if numbered_comments := _find_numbered_lines(lines, NUMBERED_COMMENT_RE):
-        return [] if _describes_command(lines, numbered_comments) else numbered_comments
+        if _describes_command(lines, numbered_comments):  # no code between the comments: they are only a description
+            return []
+        return numbered_comments
     first_nonblank_line = next((line for line in lines if line.strip()), "")
     if NUMBERED_LINE_RE.match(first_nonblank_line):
         return _find_numbered_lines(lines, NUMBERED_LINE_RE)
@@ -234,9 +239,10 @@ def _describes_command(lines: Sequence[str], starts: Sequence[int]) -> bool:
 
 
 def _find_rollback_starts(lines: Sequence[str], language: str) -> list[int]:
-    """Return the indexes of the comments that introduce commands, if several of those commands roll back.
+    """Return the line indexes at which to split a code block: the start of each comment above a command.
 
-    The block is split there, because the commands may be alternatives that must not all run in one step.
+    Split only if several parts roll back, because they may be alternatives that must not all run in one step.
+    Scripts and compound commands stay whole, as does code that already marks its alternatives, as in “# Or: …”.
     """
     code = "\n".join(line for line in lines if _is_code(line) or line.startswith("#!"))
     has_marked_alternatives = any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines)

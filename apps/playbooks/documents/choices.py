@@ -51,7 +51,8 @@ class Choices:
     def get_answer(self, kind: QuestionKind, line: int, default: str) -> str | None:
         """Return the answer to a question, or None while it is open.
 
-        Answers about sections and commands are stored as roles and corrections, which may have changed since.
+        Answering sets a section's role or a command's category (its correction). The author can also edit those
+        directly, so their current value takes priority over the stored answer.
         """
         answer = self.answers.get(kind.make_id(line))
         if kind in SECTION_QUESTIONS and line in self.roles:
@@ -59,7 +60,8 @@ class Choices:
         if kind is QuestionKind.COMMAND and line in self.corrections:
             non_step_categories = set(BlockCategory) - {BlockCategory.STEP, BlockCategory.PART}
             return default if self.corrections[line] in non_step_categories else BlockCategory.STEP.value
-        if answer and kind in MERGED_QUESTIONS:
+        is_about_section_or_command = kind in MERGED_QUESTIONS
+        if answer and is_about_section_or_command:
             return default  # it was answered, but no role or correction overrides the default now
         return answer
 
@@ -77,7 +79,7 @@ class Choices:
         else:
             answers[question.id] = answer
 
-        # An answer about a command takes effect as a correction of its block.
+        # An answer about a command is a block category, such as "step". `corrections` overrides categories by line.
         corrections = dict(self.corrections)
         previous_answer = question.answer or question.default
         if question.kind is QuestionKind.COMMAND and answer != previous_answer:
@@ -85,9 +87,10 @@ class Choices:
         return replace(self, answers=answers, corrections=corrections)
 
     def with_role(self, lines: range, role: Role | None, *, keeps_corrections: bool) -> Choices:
-        """Return a copy in which `role` replaces the choices inside the section that spans `lines`. None clears them.
+        """Return a copy that assigns `role` to the section spanning `lines` and drops earlier overrides inside it.
 
-        With `keeps_corrections`, the choices between manual and automated execution inside the section remain.
+        A `role` of None only drops the overrides. A correction is an override for one block: either its category, or
+        a choice of manual or automated execution. `keeps_corrections` preserves the latter kind.
         """
         roles = {line: other for line, other in self.roles.items() if line not in lines}
         if role:

@@ -54,13 +54,16 @@ class Entry:
 
 
 def classify_blocks(root: Section, index: ProcedureIndex, corrections: Mapping[int, str]) -> list[Entry]:
-    """Group a document's blocks into steps and pieces of guidance. `corrections` overrides categories by line."""
+    """Group a document's blocks into entries, each of which is one step or one piece of explanatory text.
+
+    `corrections` has the author's overrides by line: a category, or a choice of manual or automated execution.
+    """
     entries: list[Entry] = []
     last_step: Entry | None = None
     for section, classified in _Classifier(index, corrections).classify(root):
         correction = corrections.get(classified.block.first_line, "")
         if correction and classified.block.kind is not BlockKind.HEADING:
-            # A correction that is not a category says how to execute the block, which makes it a step.
+            # Choosing how to execute a block makes it a step.
             category = BlockCategory(correction) if correction in set(BlockCategory) else BlockCategory.STEP
             classified = replace(classified, category=category)
 
@@ -72,8 +75,9 @@ def classify_blocks(root: Section, index: ProcedureIndex, corrections: Mapping[i
             continued_entry.blocks.append(classified)
             continue
         entries.append(Entry(section, [classified]))
+        # If the author reclassified a step, its PART blocks must follow it and not join the previous step.
         if classified.category is BlockCategory.STEP or correction:
-            last_step = entries[-1]  # a corrected block keeps its continuation, even if it is no longer a step
+            last_step = entries[-1]
     return entries
 
 
@@ -100,6 +104,7 @@ class _Classifier:
                 category = BlockCategory.HEADING
             yield section, _classify(section.heading, category, section)
 
+        # While `expects_summary` is set, the calls below take the first plain paragraph as the playbook's summary.
         # A summary can only come before the document's first steps, or directly under a procedure's heading.
         if starts_procedure:
             self.expects_summary = True
@@ -116,10 +121,11 @@ class _Classifier:
 
     def _is_single_step(self, section: Section) -> bool:
         """Return True if a section of a procedure becomes one step named by its heading, rather than several."""
-        if section.heading is None or section in self.index.containers:
+        contains_procedure = section in self.index.containers
+        if section.heading is None or contains_procedure:
             return False
         if correction := self.corrections.get(section.line):  # the author's choice takes priority
-            return correction != BlockCategory.HEADING
+            return correction != BlockCategory.HEADING  # a plain heading only labels the steps below it
 
         # Splitting would separate instructions from the choice or condition that governs them.
         subsections = [child for child in section.sections if child.role in STEP_ROLES]
@@ -131,19 +137,20 @@ class _Classifier:
         has_instructions = section.has_instructions or has_nested_instructions
         is_numbered_step = section.role in (Role.STEPS, Role.SHARED) and section.is_numbered
         if is_numbered_step and not has_instructions:
-            return True  # such as only a heading, or settings under subheadings
+            return True  # there is nothing to split: only a heading, or settings under subheadings
         if not section.blocks and not subsections:
             return False
 
         items_and_rows = [block for block in section.blocks if block.ordered or block.cells]
         listed_instructions = [block for block in items_and_rows if is_instruction(block)]
         has_list = len(listed_instructions) > 1
-        if section.role is Role.STEPS and not section.is_step:
+        has_step_heading = section.is_step  # such as “Step 2”
+        if section.role is Role.STEPS and not has_step_heading:
             return not subsections and not has_list
-        # Under a heading that names a step, only numbered subsections are steps of their own.
-        has_substeps = any(child.is_numbered for child in subsections) if section.is_step else bool(subsections)
-        has_rollback_list = has_list and bool(section.own_effects)
-        return not has_substeps and not has_rollback_list
+        # Under a step heading, only numbered subsections are steps of their own.
+        has_substeps = any(child.is_numbered for child in subsections) if has_step_heading else bool(subsections)
+        lists_rollback_commands = has_list and bool(section.own_effects)
+        return not has_substeps and not lists_rollback_commands
 
     def _classify_single_step(self, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
         """Yield the blocks of a subtree as one step. Sibling alternatives share a step named “Choose one: …”."""
@@ -162,7 +169,10 @@ class _Classifier:
         yield from self._classify_step_body(section, section)
 
     def _classify_step_body(self, step: Section, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
-        """Yield the blocks of `section` and its subsections as parts of `step`. Other subsections stay separate."""
+        """Yield `(owning section, block)` pairs that merge `section` and its subsections into `step`.
+
+        Subsections that hold no steps, such as contacts, are classified on their own.
+        """
         for block in section.blocks:
             yield step, _classify(block, BlockCategory.PART, section)
         for child in section.sections:
@@ -175,12 +185,12 @@ class _Classifier:
     def _classify_steps(self, section: Section) -> Iterator[ClassifiedBlock]:
         """Classify the blocks of a section that has several steps, without its subsections."""
         starts_procedure = section in self.index.heads
-        segmenter = _StepSegmenter(section, is_head=starts_procedure)
+        segmenter = _StepSegmenter(section, starts_procedure=starts_procedure)
         has_specific_title = not starts_procedure and not is_generic_title(section.title)
         next_blocks = section.blocks[1:]
         for (block, label), next_block in zip_longest(_iter_labelled_blocks(section), next_blocks):
             category = segmenter.classify(block, next_block)
-            if category is None:
+            if category is None:  # the block is outside any step
                 category = self._categorise_prose(block)
             classified = _classify(block, category, section, label)
             if category is BlockCategory.STEP and has_specific_title:
@@ -193,7 +203,10 @@ class _Classifier:
             yield classified
 
     def _classify_guidance(self, section: Section) -> Iterator[ClassifiedBlock]:
-        """Classify a section without steps. A lead-in can switch between when to roll back and when not to."""
+        """Classify the blocks of a section without steps.
+
+        A caption in the text can switch between reasons to roll back (CRITERIA) and reasons not to (WHEN_NOT).
+        """
         role = section.role
         for block, label in _iter_labelled_blocks(section):
             if is_lead_in(block) and section.role in (Role.CRITERIA, Role.WHEN_NOT):
@@ -202,31 +215,34 @@ class _Classifier:
             yield _classify(block, self._categorise_guidance(block, role), section, label)
 
     def _categorise_guidance(self, block: Block, role: Role) -> BlockCategory:
+        """Categorise a block of a section without steps, usually by the section's role."""
         if role is Role.EXCLUDED:
             return BlockCategory.OUT
         if role in (Role.BACKGROUND, Role.GROUP) or is_toc_entry(block) or _is_decision_row(block):
             return self._categorise_prose(block)
         has_action_column = any(ACTION_HEADER_RE.search(header) for header in block.headers)
         if role in (Role.CRITERIA, Role.WHEN_NOT) and has_action_column:
-            return BlockCategory.BACKGROUND  # each row has its own action, which need not be a rollback
-        return BlockCategory.HEADING if block.kind is BlockKind.HEAD else GUIDANCE_CATEGORIES[role]
+            # These roles list when to roll back or not to, but each row here names its own action, which may differ.
+            return BlockCategory.BACKGROUND
+        is_table_header = block.kind is BlockKind.HEAD
+        return BlockCategory.HEADING if is_table_header else GUIDANCE_CATEGORIES[role]
 
     def _categorise_prose(self, block: Block) -> BlockCategory:
         """Categorise a block outside any step. The first plain paragraph becomes the summary, if one is expected."""
         if is_toc_entry(block):
-            return BlockCategory.OUT
-        if _is_decision_row(block):
+            return BlockCategory.OUT  # left out of the playbook
+        if _is_decision_row(block):  # in a table that maps severities to actions
             return BlockCategory.RULE if block.kind is BlockKind.ROW else BlockCategory.HEADING
         if not self.expects_summary:
             return BlockCategory.BACKGROUND
 
         if WARNING_RE.match(block.text) and not is_lead_in(block):
-            return BlockCategory.NEEDED
-        if has_only_facts(block.text):
+            return BlockCategory.NEEDED  # a warning in the introduction is a prerequisite
+        if has_only_facts(block.text):  # lines such as “Duration: 5 minutes”; the summary paragraph may still follow
             return BlockCategory.SUMMARY
-        is_sentence = block.kind is BlockKind.TEXT and not block.group and not is_lead_in(block)
+        is_plain_paragraph = block.kind is BlockKind.TEXT and not block.group and not is_lead_in(block)
         first_line, _, _ = block.text.partition("\n")
-        if is_sentence and not FACT_RE.match(strip_markup(first_line)):
+        if is_plain_paragraph and not FACT_RE.match(strip_markup(first_line)):
             self.expects_summary = False
             return BlockCategory.SUMMARY
         return BlockCategory.BACKGROUND
@@ -235,48 +251,51 @@ class _Classifier:
 class _StepSegmenter:
     """Decides which blocks of a section start a step and which continue one."""
 
-    def __init__(self, section: Section, *, is_head: bool) -> None:
-        self.is_head = is_head  # the section starts a procedure
-        body_blocks = (block for part in section.body for block in part.blocks)
-        self.is_prose_only = not any(is_instruction(block) for block in body_blocks)
-        instructions = [block for block in section.blocks if is_instruction(block)]
-        self.last_instruction = instructions[-1] if instructions else None
+    def __init__(self, section: Section, *, starts_procedure: bool) -> None:
+        self.starts_procedure = starts_procedure
+        # An instruction is a numbered item, a command block or a row of a table of steps.
+        blocks_with_subsections = (block for part in section.body for block in part.blocks)
+        self.is_prose_only = not any(is_instruction(block) for block in blocks_with_subsections)
+        own_instructions = [block for block in section.blocks if is_instruction(block)]
+        self.last_instruction = own_instructions[-1] if own_instructions else None
 
-        # Whether a table, code block or paragraph that is not an instruction can start the first step.
+        # A listing (table or code) or a paragraph may start the first step, unless it only introduces later steps.
         has_step_subsections = any(child.role in STEP_ROLES for child in section.sections)
-        is_overview = is_head and has_step_subsections
-        prose_is_introduction = is_head and not all(block.is_paragraph for block in section.blocks)
+        is_overview = starts_procedure and has_step_subsections
+        prose_is_introduction = starts_procedure and not all(block.is_paragraph for block in section.blocks)
         self.may_open_with_listing = self.is_prose_only and not is_overview
         self.may_open_with_prose = not has_step_subsections and not prose_is_introduction
 
         self.opener: Block | None = None  # the block that started the current step
         self.awaits_instruction = False  # the current step has only its introduction so far
         self.label_category: BlockCategory | None = None  # set by a label such as “**When to use:**”
-        self.label_group = -1  # the list, table or code block that the label introduces
+        self.label_group = -1  # first line of the list, table or code block under that label; -1 if there is none
 
     def classify(self, block: Block, following: Block | None) -> BlockCategory | None:
-        """Return whether the block starts a step, continues one (PART) or is guidance. None means outside any step."""
+        """Return the block's category: STEP starts a step, PART continues one, and None means outside any step."""
+        is_table_header = block.kind is BlockKind.HEAD
         group = block.group or block.first_line  # identifies its list, table or code block
         if self.label_category and group == self.label_group:  # a label such as “When to use:” introduced it
-            return BlockCategory.HEADING if block.kind is BlockKind.HEAD else self.label_category
+            return BlockCategory.HEADING if is_table_header else self.label_category
         if block.is_paragraph:
             return self._classify_paragraph(block, following)
-        if block.kind is BlockKind.HEAD and is_step_table(block.headers):
+        if is_table_header and is_step_table(block.headers):
             return BlockCategory.HEADING
-        # Without explicit instructions in the section, its list items take their place.
+
+        # In a section without numbered items or command blocks, the bullets are the instructions.
         is_implied_instruction = self.is_prose_only and block.kind is BlockKind.ITEM and not is_toc_entry(block)
         if is_instruction(block) or is_implied_instruction:
             return self._classify_instruction(block)
-        if _is_decision_row(block):
+        if _is_decision_row(block):  # a table that maps severities to actions holds rules, not steps
             return None
         if self.opener:  # a step is open
             return BlockCategory.PART
-        if not self.may_open_with_listing:
-            return None
-        if block.kind is BlockKind.HEAD:
-            return BlockCategory.HEADING
-        if block.kind in (BlockKind.CODE, BlockKind.ROW):
-            return self._open_step(block)
+
+        if self.may_open_with_listing:  # for lack of instructions, any table or code may start the first step
+            if is_table_header:
+                return BlockCategory.HEADING
+            if block.kind in (BlockKind.CODE, BlockKind.ROW):
+                return self._open_step(block)
         return None
 
     def _classify_instruction(self, block: Block) -> BlockCategory:
@@ -290,10 +309,10 @@ class _StepSegmenter:
 
     def _classify_paragraph(self, block: Block, following: Block | None) -> BlockCategory | None:
         """Return the paragraph's category, starting a new step if it introduces one. None means outside any step."""
-        if self.is_head and has_only_facts(block.text):
+        if self.starts_procedure and has_only_facts(block.text):  # lines such as “Duration: 5 minutes”
             return BlockCategory.SUMMARY
 
-        role = _detect_label_role(block)
+        role = _detect_label_role(block)  # from a label such as “When to use:” or “Verify:”
         guidance_category = self._apply_label(block, following, role)
         if guidance_category:
             return guidance_category
@@ -301,28 +320,33 @@ class _StepSegmenter:
             return self._classify_introduction(block, following)
 
         introduces_checks = role is Role.VERIFICATION and is_lead_in(block) and following is not None
+        # In a section without numbered items or command blocks, a paragraph that mentions a command is a step.
         is_implied_instruction = self.is_prose_only and find_commands(block.text)
         if introduces_checks or is_implied_instruction:
             return self._open_step(block, awaits_instruction=is_lead_in(block))
-        if self.opener:  # a step is open
+        if self.opener:  # a step is open, so the paragraph continues it
             return BlockCategory.PART
         if self.may_open_with_prose:
             return self._open_step(block, awaits_instruction=True)
         return None
 
     def _classify_introduction(self, block: Block, instruction: Block) -> BlockCategory | None:
-        """Classify the paragraph before an instruction. It usually starts that instruction's step."""
+        """Classify the paragraph before an instruction. It usually starts that instruction's step.
+
+        PART continues the open step, WHEN says when to use the playbook, and None means outside any step.
+        """
         has_open_step = self.opener is not None
         introduces_code = instruction.kind is BlockKind.CODE and not instruction.ordered
         announces_output = introduces_code and OUTPUT_RE.search(block.text)
         if has_open_step and announces_output and not find_effects(instruction.text):
-            self.awaits_instruction = True  # the code is sample output, so it joins the open step too
+            # The code rolls nothing back, so take it as sample output and let it join the open step too.
+            self.awaits_instruction = True
             return BlockCategory.PART
 
         states_condition = CONDITIONAL_RE.search(block.text) or ALTERNATIVE_RE.match(block.text)
         is_code_caption = is_lead_in(block) and introduces_code
         is_list_caption = is_lead_in(block) and not introduces_code
-        precedes_first_step = self.is_head and not has_open_step
+        precedes_first_step = self.starts_procedure and not has_open_step
         if is_list_caption and not states_condition:
             return BlockCategory.HEADING
         if precedes_first_step and not is_code_caption:  # it is about the whole procedure
@@ -337,14 +361,16 @@ class _StepSegmenter:
         if role is None or role not in GUIDANCE_CATEGORIES:
             return None
         category = GUIDANCE_CATEGORIES[role]
+        is_inside_step = self.opener is not None
         if not is_lead_in(block):  # the text follows in the same paragraph: “**When to use**: …”
-            is_inside_step = self.opener is not None  # there, a warning stays with the step
-            return None if is_inside_step or role is Role.BACKGROUND else category
+            if is_inside_step or role is Role.BACKGROUND:
+                return None  # treat it as an ordinary paragraph, so that a warning stays with its step
+            return category
         if following is None:
             return None
 
         # The label must not turn the section's only instruction, or commands to run, into guidance.
-        is_only_instruction = following is self.last_instruction and not self.opener
+        is_only_instruction = following is self.last_instruction and not is_inside_step
         has_commands_to_run = role is not Role.BACKGROUND and find_commands(following.text)
         if is_only_instruction or has_commands_to_run:
             return None
@@ -359,9 +385,10 @@ class _StepSegmenter:
 
 
 def _detect_label_role(block: Block) -> Role | None:
-    """Return the role that a paragraph's bold label names, or that its whole text names if it is a lead-in."""
-    if label := BOLD_LABEL_RE.match(block.text):
-        return detect_role(clean_title(label[1]))
+    """Return the role named by a bold prefix (“**When to use:** …”), or by a paragraph that is only a caption."""
+    if match := BOLD_LABEL_RE.match(block.text):
+        bold_text = match[1]
+        return detect_role(clean_title(bold_text))
     return detect_role(clean_title(block.text)) if is_lead_in(block) else None
 
 
@@ -370,7 +397,7 @@ def _classify(block: Block, category: BlockCategory, section: Section, label: st
 
 
 def _iter_labelled_blocks(section: Section) -> Iterator[tuple[Block, str]]:
-    """Yield each block with its label: the latest lead-in, or else the section's title."""
+    """Yield each block with its label: the latest caption, such as “Then run:”, or else the section's title."""
     label = section.title
     for block in section.blocks:
         if is_lead_in(block):
@@ -379,7 +406,10 @@ def _iter_labelled_blocks(section: Section) -> Iterator[tuple[Block, str]]:
 
 
 def _belongs_to(instruction: Block, opener: Block) -> bool:
-    """Return True if the instruction continues the step that `opener` began: its code, a prohibition or a variant."""
+    """Return True if the instruction continues the step whose first block is `opener`.
+
+    It does if it is the code under a numbered item, a “Do not …” or “Alternatively …” remark, or a further option.
+    """
     is_code_of_step = opener.ordered and instruction.kind is BlockKind.CODE and not instruction.ordered
     is_remark = PROHIBITION_RE.match(instruction.text) or ALTERNATIVE_RE.match(instruction.text)
     are_options = all(OPTION_RE.match(derive_step_name(block.text)) for block in (opener, instruction))

@@ -33,13 +33,16 @@ class _Omission:
 
     @property
     def scope(self) -> Section | None:
-        """The parent section, whose omissions share a question, or None to share one with all reference material."""
+        """The key for merging questions: omitted sections or commands with the same scope are asked about together.
+
+        It is the parent section, or None for reference material, which is merged across the whole document.
+        """
         section = self.section
         if self.rolls_back:
             return section.parent
         is_guidance = any(ancestor.guidance_role for ancestor in section.path)
         is_top_level = section.parent is not None and section.parent.is_document
-        is_chapter = section.is_subchapter or is_top_level
+        is_chapter = section.is_subchapter or is_top_level  # a subchapter has a number such as 4.2
         is_prose_chapter = is_chapter and not (section.has_commands or section.has_instructions)
         return None if is_guidance or is_prose_chapter else section.parent
 
@@ -86,8 +89,8 @@ class CoverageChecker:
         if is_answered and not has_other_question:  # the question stays, so that the answer can be changed
             yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
 
-        is_guidance = section.role in GUIDANCE_CATEGORIES
-        if is_guidance and self._is_accounted_for(section):
+        is_guidance = section.role in GUIDANCE_CATEGORIES  # text to read, such as background, rather than steps
+        if is_guidance and self._is_accounted_for(section):  # the author chose its role, or is already asked about it
             return
         blocks = self._list_omitted_blocks(section)
         is_wholly_omitted = is_guidance and not section.is_document and not _has_steps(section)
@@ -95,7 +98,7 @@ class CoverageChecker:
             for block in blocks:
                 rolls_back = bool(find_effects(block.text))
                 yield _Omission(QuestionKind.COMMAND, block.first_line, section, rolls_back)
-        elif blocks or _is_skipped(section):
+        elif blocks or _is_skipped(section):  # it has commands, or leaves a gap in the numbered steps
             yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
 
     def _is_accounted_for(self, section: Section) -> bool:
@@ -104,23 +107,23 @@ class CoverageChecker:
         return any(ancestor.line in self.asked_lines or ancestor.line in self.choices.roles for ancestor in enclosing)
 
     def _list_omitted_blocks(self, section: Section) -> list[Block]:
-        """Return the section's blocks with commands that are in no step, and about which the author is asked."""
+        """Return the section's blocks for which the author is asked “Should this command be a step?”."""
         is_in_draft = any(block.first_line in self.step_lines for block in section.blocks)
-        is_guidance = any(ancestor.guidance_role for ancestor in section.path)
-        is_rollback = has_rollback_title(section) and not is_guidance
+        is_reference_material = any(ancestor.guidance_role for ancestor in section.path)
+        is_rollback_section = has_rollback_title(section) and not is_reference_material
         blocks = []
         for block in section.blocks:
             line = block.first_line
             if line in self.step_lines or line in self.choices.corrections:
-                # Already settled. If an answer settled it, the question stays so that the answer can be changed.
-                is_omitted = QuestionKind.COMMAND.make_id(line) in self.choices.answers
+                # Already a step, or classified by the author. Keep an answered question so that it can be changed.
+                should_ask = QuestionKind.COMMAND.make_id(line) in self.choices.answers
             elif is_in_draft or line in self.shown_lines:
-                # The playbook uses this section or displays this block, so only a rollback command matters.
-                is_omitted = bool(find_effects(block.text))
+                # The playbook uses this section or displays this block, so ask only if it rolls something back.
+                should_ask = bool(find_effects(block.text))
             else:
-                is_code_to_run = is_rollback and block.kind is BlockKind.CODE and not _has_steps(section)
-                is_omitted = is_code_to_run or bool(find_commands(block.text))
-            if is_omitted:
+                is_code_to_run = is_rollback_section and block.kind is BlockKind.CODE and not _has_steps(section)
+                should_ask = is_code_to_run or bool(find_commands(block.text))
+            if should_ask:
                 blocks.append(block)
         return blocks
 
@@ -155,11 +158,11 @@ def _is_shown(classified: ClassifiedBlock) -> bool:
 
 
 def _is_skipped(section: Section) -> bool:
-    """Return True for a numbered section that is background although its parent or a numbered sibling has steps."""
+    """Return True for a gap in a sequence of steps: a numbered section that was classified as background text."""
     parent = section.parent
     if parent is None or section.role is not Role.BACKGROUND or not section.is_numbered:
         return False
-    if parent.role is Role.GROUP:
+    if parent.role is Role.GROUP:  # a group has no steps of its own, so look at the siblings
         return any(sibling.is_numbered and _has_steps(sibling) for sibling in parent.sections)
     return parent.role in STEP_ROLES
 

@@ -94,7 +94,7 @@ def _read_cells(block: Block) -> _RowCells:
         column = next((name for name, pattern in COLUMN_PATTERNS if re.search(pattern, header.lower())), "")
         # A time such as “> 500 ms” or “2x” is a latency condition, not a deadline.
         is_latency = column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", text)
-        if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:  # it completes the preceding condition
+        if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:  # join cells such as “Error rate” and “>5%”
             previous = conditions.pop()
             conditions.append(_Cell(previous.header, f"{previous.text} {text}"))
         elif column == "action" and text.lower() == "yes":  # the header names the action, as in “Roll back?”
@@ -121,7 +121,7 @@ def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ..
         return ParsedRow(action.draft_name, problem="Could not determine which playbook this row recommends.")
 
     rule["severity"] = severity
-    if action.recommendation != "this":  # the default is to recommend the playbook that has the rule
+    if action.recommendation != "this":  # "this" (run the playbook that has the rule) is the default, so omit it
         rule["choose"] = action.recommendation
     response_time = columns.get("time", "")
     is_immediate = re.match("immediate|at once", response_time, re.IGNORECASE)
@@ -132,7 +132,10 @@ def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ..
 
 
 def _parse_conditions(cells: list[_Cell]) -> Fields:
-    """Return the rule's issue and conditions, or {} if any cell is not fully understood."""
+    """Convert a table row's conditions to rule fields: a description ("issue"), symptoms and percentage bounds.
+
+    Return {} if any cell is not fully understood.
+    """
     bounds: Fields = {}
     symptoms: list[str] = []
     descriptions = []
@@ -147,9 +150,9 @@ def _parse_conditions(cells: list[_Cell]) -> Fields:
     if not symptoms and not bounds:
         return {}
 
-    bounds_error_rate = any(name.startswith("error_rate") for name in bounds)
+    has_error_rate_bound = any(name.startswith("error_rate") for name in bounds)
     has_other_symptom = any(symptom != "errors" for symptom in symptoms)
-    if bounds_error_rate and not has_other_symptom:
+    if has_error_rate_bound and not has_other_symptom:
         # Without an upper bound, the rule also covers a complete outage.
         symptoms = ["errors"] if "error_rate_up_to_percent" in bounds else ["errors", "outage"]
     rule: Fields = {"issue": ", ".join(descriptions)}
@@ -160,16 +163,19 @@ def _parse_conditions(cells: list[_Cell]) -> Fields:
 
 def _has_unknown_condition(text: str, symptoms: list[str]) -> bool:
     """Return True if the text has a threshold other than a percentage, or words that name no symptom."""
-    without_bounds = BOUND_RE.sub("", text)
-    has_other_number = re.search(r"\d", without_bounds.replace("5xx", ""))
-    if has_other_number or RELATIVE_RE.search(text):
+    without_percentages = BOUND_RE.sub("", text)
+    has_other_number = re.search(r"\d", without_percentages.replace("5xx", ""))  # 5xx is a status, not a threshold
+    if has_other_number or RELATIVE_RE.search(text):  # a relative threshold is, for example, “above baseline”
         return True
-    unrecognised_words = USER_WORDS_RE.sub("", without_bounds)
+    unrecognised_words = USER_WORDS_RE.sub("", without_percentages)  # ignores filler such as “of users affected”
     return not symptoms and bool(unrecognised_words)
 
 
 def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
-    """Return the cell's bounds on the affected users or the error rate. Return None if it bounds anything else."""
+    """Parse percentage limits on affected users or the error rate: “>10% of users” gives `{"above_percent": 10}`.
+
+    Return {} if the cell has no percentage limit, and None if the limit applies to anything else.
+    """
     matches = list(BOUND_RE.finditer(cell.text))
     if not matches:
         return {}
@@ -204,7 +210,11 @@ def _describe_condition(cell: _Cell, symptoms: list[str]) -> str:
 
 
 def _parse_action(text: str, draft_names: tuple[str, ...]) -> _Action:
-    """Read an action cell as "hotfix", "later" or "this" (run the playbook). The result is empty if it is unclear."""
+    """Parse a decision table's action cell into a recommendation and the draft playbook that will hold the rule.
+
+    The recommendation is "hotfix", "later" (defer) or "this" (run that playbook). The first two name no playbook, so
+    the first draft holds their rule. An empty `_Action()` means that the cell was not understood.
+    """
     hotfix = HOTFIX_RE.search(text)
     rollback = ROLLBACK_RE.search(text)
     first_draft = draft_names[0] if draft_names else ""

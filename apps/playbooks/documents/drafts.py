@@ -97,15 +97,15 @@ class DraftSelector:
         drafts: list[Draft] = []
         for procedure, name in name_procedures(procedures[:MAX_DRAFTS], title).items():
             sections = {section for section in self.root.walk() if index.includes(procedure, section)}
-            own_entries = [entry for entry in step_entries if entry.section in sections]
-            own_entries.sort(key=lambda entry: entry.section.role is Role.VERIFICATION)  # verification runs last
-            lines = [entry.line for entry in own_entries]
-            self._note_excess("steps", lines, MAX_ENTRIES)
-            own_steps = tuple(steps_by_line[line] for line in lines[:MAX_ENTRIES])
+            procedure_entries = [entry for entry in step_entries if entry.section in sections]
+            procedure_entries.sort(key=lambda entry: entry.section.role is Role.VERIFICATION)  # verification runs last
+            step_lines = [entry.line for entry in procedure_entries]
+            self._note_excess("steps", step_lines, limit=MAX_ENTRIES)
+            steps = tuple(steps_by_line[line] for line in step_lines[:MAX_ENTRIES])
             guidance = tuple(entry for entry in guidance_entries if entry.section in sections)
-            if own_steps:
-                draft = Draft(procedure.section.line, name, procedure, own_steps, guidance)
-                variants = self._separate_rollbacks(draft, own_steps)
+            if steps:
+                draft = Draft(procedure.section.line, name, procedure, steps, guidance)
+                variants = self._separate_rollbacks(draft, candidates=steps)
                 drafts.extend(islice(variants, MAX_DRAFTS + 1))  # one extra, so that the excess is reported
         return drafts
 
@@ -174,8 +174,11 @@ class DraftSelector:
         return []
 
     def _group_steps(self, steps: Sequence[DraftStep]) -> Iterator[list[DraftStep]]:
-        """Yield groups of steps that may be alternatives. Sections that the author runs in order are kept apart."""
-        sequential_lines: set[int] = set()  # the headings of those sections
+        """Yield the groups of steps within which to look for alternatives.
+
+        If the author answered that sections A and B run in order, no group has steps from both.
+        """
+        sequential_lines: set[int] = set()  # heading lines of the sections that run in order
         for question in self.questions.values():
             if question.kind is QuestionKind.ALTERNATIVES and question.answer == IN_ORDER:
                 sequential_lines.update(question.lines)
@@ -189,7 +192,8 @@ class DraftSelector:
 
     def _ask_about_coverage(self, drafts: Sequence[Draft]) -> None:
         """Add questions about the commands and sections that are in none of the drafts' steps."""
-        if self.omissions:  # steps that were dropped for exceeding a limit are already reported, so count them too
+        if self.omissions:
+            # A size limit cut steps from the drafts. That is already reported, so treat those steps as covered.
             step_entries = (entry for entry in self.entries if entry.category is BlockCategory.STEP)
             step_blocks = [classified for entry in step_entries for classified in entry.blocks]
         else:
@@ -200,14 +204,19 @@ class DraftSelector:
         self.questions |= {question.id: question for question in checker.list_questions(self.root)}
 
     def _ask_about(self, draft: Draft) -> Draft:
-        """Return the draft with linked steps, and questions about its restore, unclear risks or missing rollback."""
+        """Return the draft with questions for the author attached, and each step linked to its neighbours.
+
+        The questions ask which step restores the database, what an unclear step does to data, and whether a draft
+        without a rollback step is complete.
+        """
         questions = []
         steps = link_steps(draft.steps)
         section = draft.procedure.section
         restore_question = ask_which_step_restores(section, steps, self.choices, key=draft.key, name=draft.name)
         if restore_question:
             questions.append(restore_question)
-            steps = link_steps(flag_restore(draft.steps, restore_question))
+            flagged_steps = flag_restore(draft.steps, restore_question)
+            steps = link_steps(flagged_steps)  # link again, now that one step is marked as the restore
         draft = replace(draft, steps=steps)
 
         for step in draft.steps:
@@ -241,6 +250,7 @@ def _find_affected_drafts(
     question: ImportQuestion, drafts: Sequence[Draft], sections: Sequence[Section]
 ) -> list[Draft]:
     """Return the drafts that the answer to a question can change. `sections` are in document order."""
+    # These kinds ask whether sections or commands become steps, so they are matched to drafts by position.
     is_about_structure = question.kind in (QuestionKind.ALTERNATIVES, *MERGED_QUESTIONS)
     if not is_about_structure:
         return [draft for draft in drafts if question.id in draft.question_ids]
@@ -265,11 +275,11 @@ def _find_nearest_drafts(section: Section, drafts: Sequence[Draft]) -> list[Draf
 
 
 def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[Draft]:
-    """Yield the draft once for each alternative, without the others.
+    """Yield one copy of the draft per alternative rollback step, with that step and the steps common to all.
 
     A destructive step right after an alternative, such as the forced push after a reset, belongs to it.
     """
-    owners = {step: step for step in alternatives}  # the alternative that each step belongs to, unless it is shared
+    owners = {step: step for step in alternatives}  # step -> the alternative it belongs to; common steps are absent
     for previous, step in pairwise(draft.steps):
         is_destructive_follow_up = previous in owners and step.assessment.destructive
         if is_destructive_follow_up and not step.effects:  # a step with effects is a rollback of its own
@@ -283,6 +293,7 @@ def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[
         verifications = [step for step in in_between if detect_role(step.name) is Role.VERIFICATION]
         other_steps = [step for step in remaining if step not in verifications]
         steps = (*other_steps, *verifications)
+        # A draft is identified by a line number. The first copy keeps the original's.
         key = draft.key if alternative is first_alternative else alternative.line
         yield replace(
             draft,
@@ -298,10 +309,12 @@ def _find_listed_options(draft: Draft, steps: Sequence[DraftStep]) -> list[Draft
     alternatives = []
     for step in steps:
         first_part = step.blocks[0]
-        is_direct_item = first_part.block.ordered and first_part.heading_path[-1] == section.line
+        nearest_heading_line = first_part.heading_path[-1]
+        is_direct_item = first_part.block.ordered and nearest_heading_line == section.line
         if not is_direct_item:
             continue
-        if WAYS_RE.search(section.title) or WAYS_RE.search(first_part.label):
+        is_labelled_as_options = WAYS_RE.search(section.title) or WAYS_RE.search(first_part.label)
+        if is_labelled_as_options:
             alternatives.append(step)
     return alternatives if len(alternatives) > 1 else []
 
@@ -316,19 +329,24 @@ def _find_last_resort(steps: Sequence[DraftStep]) -> list[DraftStep]:
 
 
 def _are_consecutive(steps: Sequence[DraftStep]) -> bool:
-    """Return True if the author numbered the steps, and nothing suggests that one replaces another."""
-    subjects = [subject for step in steps for subject in _list_subjects(step)]
-    have_distinct_subjects = len(set(subjects)) == len(subjects)
+    """Return True if the steps appear to run in sequence, and nothing suggests that one replaces another."""
+    # Two steps that roll back the same target are probably alternatives.
+    targets = [target for step in steps for target in _list_subjects(step)]
+    have_distinct_targets = len(set(targets)) == len(targets)
     first_blocks = [step.blocks[0].block for step in steps]
-    are_numbered = all(block.ordered or block.kind is BlockKind.HEADING for block in first_blocks)
+    are_numbered_or_headings = all(block.ordered or block.kind is BlockKind.HEADING for block in first_blocks)
     has_last_resort = any(LAST_RESORT_RE.search(step.name) for step in steps[1:])
-    return are_numbered and have_distinct_subjects and not has_last_resort
+    return are_numbered_or_headings and have_distinct_targets and not has_last_resort
 
 
 def _list_subjects(step: DraftStep) -> set[str]:
-    """Return what a step rolls back: its offer's title, or else the first words of its rollback commands."""
+    """Return labels for what a step rolls back, so that steps can be compared.
+
+    Use the title of the first automated action offered for the step, or else the names of its rollback commands.
+    """
     if step.offers and step.offers[0].rolls_back:
         return {step.offers[0].title}
+    # `find_effects()` takes Markdown, hence the backticks, and returns what the command rolls back.
     rollback_commands = [command for command in find_commands(step.markdown) if find_effects(f"`{command}`")]
     return {" ".join(command.split()[:COMMAND_NAME_WORDS]) for command in rollback_commands}
 
