@@ -39,14 +39,14 @@ def ask_which_step_restores(
         return None
     # A step that an action replaces entirely cannot be marked as the restore.
     candidates = [step for step in steps if not step.accepted_offer or step.has_commands_to_replace]
-    promised_steps = [step for step in _iter_promised_steps(section, steps) if step in candidates]
-    if not promised_steps:
+    likely_steps = [step for step in _iter_promised_steps(section, steps) if step in candidates]
+    if not likely_steps:  # nothing in the wording implies a restore
         return None
     options = {str(step.line): truncate_name(step.name, MAX_LABEL_LENGTH) for step in candidates}
     options[NO_STEP] = "No step restores a database"
     question_id = QuestionKind.RESTORE_STEP.make_id(key)
     answer = choices.answers.get(question_id)
-    guess = _guess_step(promised_steps)
+    guess = _guess_step(likely_steps)
     return ImportQuestion(
         id=question_id,
         kind=QuestionKind.RESTORE_STEP,
@@ -66,6 +66,7 @@ def flag_restore(steps: Sequence[DraftStep], question: ImportQuestion) -> tuple[
 
 def _iter_promised_steps(section: Section, steps: Sequence[DraftStep]) -> Iterator[DraftStep]:
     """Yield the steps under a heading about a database restore, and those that press a backup's restore button."""
+    # Look past generic headings such as “Steps” to the closest one that names a subject.
     specific_titles = [ancestor.title for ancestor in section.path if not is_generic_title(ancestor.title)]
     nearest_specific_title = specific_titles[-1] if specific_titles else section.title
     if _promises_restore(nearest_specific_title) or _promises_restore(section.title):
@@ -95,7 +96,8 @@ def _promises_restore(title: str) -> bool:
 
 def _guess_step(steps: Sequence[DraftStep]) -> DraftStep | None:
     """Return the step that most likely restores the database, or None if the steps only roll back the application."""
-    undecided = [step for step in steps if not _is_ruled_out(step)]
+    undecided = [step for step in steps if not _is_ruled_out(step)]  # the author has not said that it is no restore
+    # `effects` are what a step's commands roll back: the deployment, the source or the data.
     app_rollbacks = [step for step in undecided if step.effects and Effect.DATA not in step.effects]
     # An application rollback remains a candidate only if it mentions a backup.
     candidates = [step for step in undecided if step not in app_rollbacks or BACKUP_RE.search(step.markdown)]

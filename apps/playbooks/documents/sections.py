@@ -162,6 +162,7 @@ class Section:
         if self.title_role is Role.STEPS:
             return self.has_own_list or self.has_own_commands
 
+        # `effects` are what a section's commands roll back: the deployment, the source or the data.
         siblings = self.parent.sections if self.parent else []
         if self.own_effects and any(sibling.effects for sibling in siblings if sibling is not self):
             return True  # siblings with rollback commands are alternatives, however the commands are formatted
@@ -271,7 +272,11 @@ def _split_at_labels(section: Section, level: int) -> None:
 
 
 def _find_label_starts(blocks: Sequence[Block]) -> list[int]:
-    """Return the indexes of the labels that start subsections: two or more steps, options or lists of instructions."""
+    """Return the indexes of the blocks that act as subheadings, such as “**Step 1**” or “Option A:”.
+
+    A label is a one-line paragraph that only introduces what follows. Labels divide a section if they name several
+    steps, several options, or separate lists of instructions.
+    """
     titles = {}  # of the one-line paragraphs, by index
     for index, block in enumerate(blocks):
         if block.is_paragraph and "\n" not in block.text:
@@ -286,7 +291,7 @@ def _find_label_starts(blocks: Sequence[Block]) -> list[int]:
     # If there are several of both, whichever kind starts first encloses the other.
     candidates = [indexes for indexes in (steps, options) if len(indexes) > 1]
     if candidates:
-        starts = min(candidates)
+        starts = min(candidates)  # the list with the lowest first index
         if starts == steps:
             return steps
     else:
@@ -295,14 +300,18 @@ def _find_label_starts(blocks: Sequence[Block]) -> list[int]:
     if not starts:
         return []
 
-    # Verification after the last option applies to all of them, unless the other options have their own.
+    # Verification and checklists get their own subsections only if all of them follow the last option. They then apply
+    # to every option. Otherwise each stays inside the option that it follows.
     closing = [index for index in labels if index > starts[0] and roles[index] in CLOSING_ROLES]
     is_closing_shared = all(index > starts[-1] for index in closing)
     return starts + closing if is_closing_shared else starts
 
 
 def _find_instruction_titles(blocks: Sequence[Block], label_indexes: Sequence[int]) -> list[int]:
-    """Return the labels that introduce instructions. A lone one counts only if another procedure precedes it."""
+    """Return the indexes of the labels (one-line lead-ins, such as “**Via the CLI**”) that introduce instructions.
+
+    A single such label counts only if the text above it is already a procedure, from which it starts another.
+    """
     indexes = [index for index in label_indexes if _titles_instructions(blocks, index)]
     if len(indexes) != 1:
         return indexes

@@ -55,7 +55,10 @@ def list_numbered_steps(parent: Section) -> list[Section]:
 
 
 def _find_filled_steps(parent: Section) -> set[Section]:
-    """Return the numbered subsections that have content if they read as consecutive steps, else an empty set."""
+    """Return the non-empty numbered subsections if they read as consecutive steps.
+
+    Returns an empty set if they read as chapters, or as alternative methods of rolling back.
+    """
     numbered = [child for child in parent.filled_sections if child.is_numbered]
     named_steps = {child for child in numbered if child.is_step}  # such as “Step 1” or “Phase 1”
     if len(named_steps) > 1:
@@ -69,7 +72,7 @@ def _find_filled_steps(parent: Section) -> set[Section]:
     if len(steps) < 2 or are_separate_rollbacks:
         return set()
     imperative_steps = [step for step in steps if _is_imperative(step)]
-    if len(imperative_steps) > len(steps) / 2:
+    if len(imperative_steps) > len(steps) / 2:  # most titles are orders, such as “Stop the workers”
         return steps
     if _read_as_methods(steps):
         return set()
@@ -84,7 +87,10 @@ def _find_filled_steps(parent: Section) -> set[Section]:
 
 
 def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: Collection[Section]) -> Alternatives:
-    """Return the candidate subsections that appear to exclude each other. `sequence` has the consecutive steps."""
+    """Return the subsections that appear to exclude each other, and whether that is certain enough not to ask.
+
+    `candidates` are the subsections that may hold steps, and `sequence` those that read as consecutive steps.
+    """
     main_sections = [child for child in candidates if not _is_supporting(child)]
     if parent.role is Role.GROUP:
         return Alternatives(main_sections)
@@ -107,7 +113,8 @@ def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: 
     if len(guess.sections) < 2:
         return Alternatives()
 
-    # The author may want several rollback commands, or all numbered sections, to run in order.
+    # Ask the author if several have rollback commands (`effects`), or if some numbered sections would be left out.
+    # In both cases they may be meant to run in order.
     rollbacks = [child for child in guess.sections if child.effects]
     is_numbered = guess.sections[0].is_numbered
     skips_steps = is_numbered and any(step not in guess.sections for step in list_numbered_steps(parent))
@@ -117,7 +124,11 @@ def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: 
 
 
 def _guess_alternatives(parent: Section, mains: list[Section]) -> Alternatives:
-    """Return the main subsections that may be separate procedures, where no heading says “Option” or “Step”."""
+    """Guess which subsections are separate procedures, where no heading says “Option” or “Step”.
+
+    `mains` are the subsections other than preparation, verification and guidance. The author is asked about a result
+    that is not certain.
+    """
     recoveries = [child for child in mains if recovers(child)]  # rollbacks and hotfixes
     non_imperative = [child for child in mains if not _is_imperative(child)]  # imperative titles suggest steps
 
@@ -134,6 +145,7 @@ def _guess_alternatives(parent: Section, mains: list[Section]) -> Alternatives:
         all_name_rollbacks = all(_names_rollback(child) for child in mains)
         return Alternatives(mains, is_certain=mains == recoveries and all_name_rollbacks)
 
+    # The procedure is known if a subsection or the parent's own text is a rollback, or one is titled like “Steps”.
     has_known_procedure = recoveries or is_complete(parent) or _find_body(mains)
     if not has_known_procedure:
         return Alternatives(non_imperative, is_certain=False)
@@ -170,9 +182,9 @@ def may_hold_steps(section: Section, parent: Section) -> bool:
     """Return True if a section that is not a numbered step may be, or contain, steps."""
     if section.title_role in (Role.PREREQUISITES, Role.CHECKLIST):  # such as a checklist with the commands for a backup
         return section.has_commands and bool(PREPARATION_RE.search(section.title))
-    if section.guidance_role:
+    if section.guidance_role:  # the heading announces something other than steps, such as contacts
         return False
-    if parent.role is Role.GROUP:
+    if parent.role is Role.GROUP:  # in a container of procedures, any non-empty subsection may be one
         return bool(section.blocks or section.sections)
     has_text = any(descendant.blocks for descendant in section.body)
     has_imperative_title = bool(IMPERATIVE_RE.match(section.title)) and not parent.is_document
@@ -182,7 +194,10 @@ def may_hold_steps(section: Section, parent: Section) -> bool:
 
 
 def recovers(section: Section) -> bool:
-    """Return True if the section's headings or commands show that it is a rollback or a hotfix."""
+    """Return True if the section's headings or commands show that it is a rollback or a hotfix.
+
+    `section.effects` is what its commands can roll back: the deployment, the source or the data.
+    """
     has_other_role = section.title_role not in (None, Role.STEPS)
     if has_other_role or not section.has_instructions:
         return False
@@ -192,7 +207,7 @@ def recovers(section: Section) -> bool:
     headings = [descendant for descendant in section.body if descendant.title_role is not Role.VERIFICATION]
     if any(map(has_rollback_title, headings)) or HOTFIX_RE.search(section.title):
         return True
-    if FORWARD_CHANGE_RE.search(section.title):
+    if FORWARD_CHANGE_RE.search(section.title):  # the title describes a normal release
         return False
     if section.effects == {Effect.DEPLOYMENT}:  # deploying is a rollback only under a heading that says so
         return is_about_rollback(section)
@@ -200,7 +215,10 @@ def recovers(section: Section) -> bool:
 
 
 def continues(section: Section, parent: Section, mains: Sequence[Section]) -> bool:
-    """Return True if an unnumbered section reads as the next thing to do in its parent's procedure."""
+    """Return True if an unnumbered section reads as the next thing to do in its parent's procedure.
+
+    `mains` are the sibling sections that hold the rollback itself, in document order.
+    """
     is_deployment = FORWARD_CHANGE_RE.search(section.title) or "deploy" in section.title.lower().split()
     precedes_rollback = bool(mains) and section.line < mains[0].line
     if is_deployment and precedes_rollback:
@@ -243,13 +261,13 @@ def _find_competing(steps: Sequence[Section]) -> list[Section]:
     """Return the steps that may each be a whole rollback, and so may be alternatives. Last resorts are ignored."""
     regular = [step for step in steps if not LAST_RESORT_RE.search(step.title)]
     rollbacks = [step for step in regular if step.effects or _reads_as_rollback(step)]
-    # Steps that all have rollback commands (effects) are compared later, by those commands.
+    # If all of them have recognised rollback commands (`effects`), `_separate_rollbacks` compares them instead.
     has_rollback_without_command = any(not step.effects for step in rollbacks)
     if len(rollbacks) > 1 and has_rollback_without_command:
         return rollbacks
 
     # Otherwise look for variants of one rollback: those that run the same command, or that each name a platform.
-    recoveries = [step for step in regular if recovers(step) and not step.is_step]
+    recoveries = [step for step in regular if recovers(step) and not step.is_step]  # not those titled “Step N”
     if variants := _find_same_command(recoveries):
         return variants
     return [step for step in recoveries if PLATFORM_RE.search(step.title)]

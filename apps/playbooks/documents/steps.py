@@ -115,7 +115,7 @@ class DraftStep:
     @cached_property
     def assessment(self) -> Assessment:
         """The risk that the step's text shows, before the author's answer is applied."""
-        if self.is_named_restore:
+        if self.is_named_restore:  # taken to be the database restore, although no command shows that
             return ANSWERED_RISKS[RESTORES]
         if is_command(self.name):  # the name only repeats a command from the instructions
             return assess(self.instructions)
@@ -157,25 +157,30 @@ class DraftStep:
         for offer in self.offers:
             if offer.key == self.choice:
                 return offer
-        if self.is_named_restore:  # it stays manual, so that it remains marked as the restore
-            return None
+        if self.is_named_restore:
+            return None  # it is taken to be the database restore, and automating it would lose that marking
+        # The author may also request an action that was not offered for these commands.
         if requested_offer := build_requested_offer(self.choice, self.name, self.script, self.surroundings):
             return requested_offer
         return None if self.choice == MANUAL_CHOICE else self._find_exact_offer()
 
     def _find_exact_offer(self) -> Offer | None:
-        """Return an offer that is safe to apply without asking, because the step is just one unconditional command."""
+        """Return an automation that needs no confirmation, because the step is just one unconditional command."""
         context = f"{self.name}\n{self.blocks[0].label}"
         has_second_task = " and " in self.name
         if has_second_task or NEGATION_RE.search(context) or CONDITIONAL_RE.search(context):
             return None
         offers = self.offers
         if titled := TITLED_COMMAND_RE.fullmatch(self.instructions):  # ignore the title in “Title: `command`”
+            # Skip any automation after which a database restore would no longer be marked as one.
             offers = tuple(offer for offer in find_offers(titled["command"]) if self._keeps_restore_flag(offer))
         return next((offer for offer in offers if offer.exact), None)
 
     def build_fields(self, converter: BlankConverter) -> list[dict[str, Any]]:
-        """Return the playbook steps for this step. `converter` collects the inputs that they need."""
+        """Return the playbook steps for this document step, automated where an automation was accepted.
+
+        A manual step has its instructions under the key "human". `converter` collects the inputs that the steps need.
+        """
         offer = self.accepted_offer
         if offer:
             converter.inputs.update({name: dict(spec) for name, spec in offer.inputs.items()})
@@ -195,7 +200,10 @@ class DraftStep:
     def _build_remainder(
         self, step: dict[str, Any], converter: BlankConverter, inherits_restore: bool
     ) -> dict[str, Any]:
-        """Return a manual step for instructions that were not automated, with the author's answer about their risk."""
+        """Return a manual step for the instructions (under the key "human") that an automation did not replace.
+
+        With `inherits_restore`, it keeps the original step's database restore risk. Otherwise its text is assessed.
+        """
         name = step["name"]
         text = step["human"]
         risk = self.risk if inherits_restore else self._apply_risk_answer(assess(text), text)
@@ -206,8 +214,8 @@ class DraftStep:
         evidence = {"evidence": True} if detect_role(self.name) is Role.VERIFICATION else {}
         for index, chunk in enumerate(_split_long_text(self.instructions)):
             name = truncate_name(f"{self.name} (continued)") if index else self.name
-            human = converter.convert_instructions(chunk)
-            yield {"name": name, "human": human} | evidence | self.risk.to_step_fields(self.name)
+            instructions = converter.convert_instructions(chunk)
+            yield {"name": name, "human": instructions} | evidence | self.risk.to_step_fields(self.name)
 
     def _apply_risk_answer(self, assessment: Assessment, text: str) -> Assessment:
         """Replace an unsure assessment with the author's answer. Risks that the commands prove are not cleared."""
@@ -216,7 +224,8 @@ class DraftStep:
         proven_risk = assess(text, assumes_worst=False)
         if proven_risk.restores:
             return proven_risk
-        return ANSWERED_RISKS.get(self.risk_answer, proven_risk)  # the answer "safe" has no entry
+        # The answer "safe" has no entry in ANSWERED_RISKS, so it leaves only the proven risk.
+        return ANSWERED_RISKS.get(self.risk_answer, proven_risk)
 
     def _keeps_restore_flag(self, offer: Offer) -> bool:
         return not self.risk.restores or offer.restores or self._leaves_manual_step(offer)

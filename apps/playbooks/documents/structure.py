@@ -48,7 +48,8 @@ def assign_roles(root: Section, choices: Choices) -> dict[str, ImportQuestion]:
         return assigner.questions
     procedures = [section for section in root.walk() if section.role in (Role.PROCEDURE, Role.ALTERNATIVE)]
     if fallback.role is Role.BACKGROUND:
-        # Ignore its own numbered steps: if the author makes one a procedure, the others must not be dropped.
+        # Its numbered subsections do not count. Otherwise, if the author marked one of them as a procedure, the section
+        # would not be promoted and its other steps would be dropped.
         own_steps = [child for child in fallback.sections if child.is_numbered]
         procedures = [section for section in procedures if section not in own_steps]
     has_rollback = any(section.effects or is_about_rollback(section) for section in procedures)
@@ -107,19 +108,24 @@ class _RoleAssigner:
             return False
         if self._is_chosen_as_steps(parent):
             # The author's choice covers all subsections, except guidance without any commands.
+            # Guidance is a section whose heading announces something other than steps, such as contacts.
             return not section.guidance_role or any(part.has_own_commands for part in section.walk())
         return self._is_in_step(parent) and not section.guidance_role
 
     def _inherit_guidance(self, section: Section, parent: Section) -> Role:
-        """Return the role of a subsection of guidance: usually the parent's, sometimes the one its title names."""
+        """Return the role of a subsection of guidance, which is text other than steps, such as criteria or contacts.
+
+        It takes its parent's role, unless its heading indicates a role that makes sense inside that parent.
+        """
         title_role = section.title_role
         if title_role is Role.WHEN_NOT and parent.role is Role.CRITERIA:
-            return title_role
+            return title_role  # “When not to roll back” under “When to roll back”
         is_chosen_by_author = self.choices.get_role(parent) in GUIDANCE_CATEGORIES
         if title_role is None or is_chosen_by_author:
             return parent.role
 
         if parent.role is Role.BACKGROUND:
+            # A top-level background section is an overview, which may list the criteria and the approvers.
             is_in_overview = parent.parent is not None and parent.parent.is_document
             uses_title_role = is_in_overview and title_role in OVERVIEW_ROLES
         elif title_role is Role.VERIFICATION:
@@ -128,13 +134,14 @@ class _RoleAssigner:
         elif title_role is Role.APPROVERS:
             uses_title_role = not CONDITIONAL_RE.match(section.title)  # “Only after approval” lists no approvers
         else:
-            uses_title_role = title_role in NESTED_ROLES
+            uses_title_role = title_role in NESTED_ROLES  # such as contacts, which fit inside any other guidance
         return title_role if uses_title_role else parent.role
 
     def _arrange_shared(self, parent: Section) -> dict[Section, Role]:
-        """Return the roles of the subsections of steps that several procedures share.
+        """Return the roles of the subsections of `parent`, a section whose steps run in several procedures.
 
-        A subsection that rolls back or destroys something is left out, unless the author chose the parent as steps.
+        They normally take the parent's role. One that rolls back or destroys something becomes background text and
+        the author is asked about it, unless the author has marked the parent as steps.
         """
         is_chosen = self._is_chosen_as_steps(parent)
         options = [child for child in parent.sections if child.is_option]
@@ -153,7 +160,11 @@ class _RoleAssigner:
         return roles
 
     def _arrange_procedure(self, parent: Section) -> dict[Section, Role]:
-        """Return the roles of the subsections of a procedure, of a part of one, or of a group of them."""
+        """Decide which subsections of `parent` are steps, alternatives, separate procedures or other text.
+
+        `parent` is a procedure, a part of one, or a group (a container of procedures). Doubtful cases are recorded as
+        questions for the author.
+        """
         # `sequence` has the subsections that run in order, and `separate` those that exclude each other.
         sequence = set() if parent.role is Role.GROUP else find_sequence(parent)
         self.numbered_steps |= sequence
@@ -175,6 +186,7 @@ class _RoleAssigner:
         else:
             roles = self._arrange_sequence(parent, candidates, sequence, separate)
 
+        # The remaining subsections are guidance or background. Ask before leaving out a numbered one among steps.
         for child in parent.sections:
             roles.setdefault(child, child.guidance_role or Role.BACKGROUND)
             if roles[child] is not Role.BACKGROUND:
@@ -194,7 +206,7 @@ class _RoleAssigner:
         if not alternatives.sections and self._is_in_step(parent):
             return find_fallbacks(candidates)
         if self._is_chosen_as_one_procedure(parent):
-            # Against the author's choice, only explicit “Option” headings are certain.
+            # The author called this one procedure, so ask before splitting it, unless several headings say “Option”.
             labelled_options = [child for child in alternatives.sections if child.is_option]
             return replace(alternatives, is_certain=len(labelled_options) > 1)
         return alternatives
@@ -205,7 +217,10 @@ class _RoleAssigner:
     def _separate_rollbacks(
         self, parent: Section, preselected: Mapping[Section, Role], alternatives: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Ask whether subsections that each have rollback commands are alternatives, and if so return their roles."""
+        """Ask whether subsections that each have rollback commands (`effects`) are alternatives.
+
+        `preselected` has the roles assigned so far. Returns the roles to override, which is none if they run in order.
+        """
         rollbacks = []
         for child in parent.sections:
             is_in_procedure = preselected[child] in (Role.STEPS, Role.ALTERNATIVE)
@@ -222,9 +237,9 @@ class _RoleAssigner:
     def _arrange_separate(
         self, parent: Section, candidates: Sequence[Section], separate: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the candidates' roles, given that those in `separate` exclude each other.
+        """Return the roles of the subsections in `candidates`, given that those in `separate` exclude each other.
 
-        A parent that only holds separate procedures is changed to a group.
+        Also changes the parent's role to GROUP, a container without steps, if it only holds separate procedures.
         """
         is_preselected_procedure = parent.role is Role.PROCEDURE and not self._is_chosen_as_steps(parent)
         are_all_options = all(child.is_option for child in separate)
@@ -232,7 +247,7 @@ class _RoleAssigner:
             parent.role = Role.GROUP
 
         # An alternative shares its parent's steps. An independent procedure does not.
-        is_parent_complete = parent.role is Role.PROCEDURE and is_complete(parent)
+        is_parent_complete = parent.role is Role.PROCEDURE and is_complete(parent)  # its own text is a whole rollback
         are_independent = parent.role is Role.GROUP or is_parent_complete
         roles = {}
         for child in candidates:
@@ -245,14 +260,16 @@ class _RoleAssigner:
     def _arrange_sequence(
         self, parent: Section, candidates: Sequence[Section], sequence: set[Section], options: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles of a procedure's subsections, most of which are its steps.
+        """Decide what each subsection of a procedure in an imported runbook becomes. Most become its steps.
 
-        `sequence` has the numbered steps and `options` the alternatives. A last resort or an unrelated rollback becomes
-        a separate procedure, and the author is asked about it.
+        `candidates` are the subsections that may hold steps. Of those, `sequence` has the numbered steps and `options`
+        the alternatives. A last resort or an unrelated rollback becomes a separate procedure, and the author is asked
+        about it.
         """
+        # The main sections hold the rollback itself. There are none if the parent's own text is a whole rollback.
         main_sections = [] if is_complete(parent) else find_main_sections(candidates)
         core_sections = sorted(sequence, key=lambda step: step.line) if sequence else main_sections
-        is_chosen = self._is_chosen_as_steps(parent)
+        author_chose_steps = self._is_chosen_as_steps(parent)
         confirmed_lines = self._get_lines_confirmed_in_order(parent)
 
         roles = dict.fromkeys(options, Role.ALTERNATIVE)
@@ -262,8 +279,9 @@ class _RoleAssigner:
             if child in options:
                 effects_so_far |= child.effects
                 continue
-            is_explicit_step = child in sequence or is_chosen
+            is_explicit_step = child in sequence or author_chose_steps
             is_step = is_explicit_step or parent.is_step or child in core_sections
+            # A fallback or a last resort runs instead of the earlier steps, unless the author confirmed their order.
             is_fallback = FALLBACK_RE.match(child.title) and follows_steps and not is_explicit_step
             repeats_rollback = any(effect in effects_so_far for effect in child.effects)
             is_last_resort = repeats_rollback and LAST_RESORT_RE.search(child.title)
@@ -288,7 +306,10 @@ class _RoleAssigner:
         return roles
 
     def _may_become_group(self, section: Section, main_sections: Sequence[Section]) -> bool:
-        """Return True for a procedure that the author did not choose, and whose own text has no steps."""
+        """Return True if a section that was detected as a procedure may only be a container of procedures.
+
+        That requires that the author has not marked it as steps, and that its own text has none.
+        """
         if section.role is not Role.PROCEDURE or self._is_chosen_as_steps(section) or has_own_steps(section):
             return False
         if section.has_own_instructions:  # they are only an overview if a subsection has the rollback
@@ -301,7 +322,11 @@ class _RoleAssigner:
         return question.lines if question and question.answer == IN_ORDER else ()
 
     def _place_beside(self, section: Section, procedures: Sequence[Section]) -> Role:
-        """Return the role of a sibling of `procedures`. Only preparation and verification become shared steps."""
+        """Return the role of a section that sits next to `procedures` without being one itself.
+
+        Harmless preparation and verification become steps that all those procedures share. Other sections mostly
+        become guidance or background text, and the author is asked about any instructions that this leaves out.
+        """
         assert section.parent is not None
         is_before = bool(procedures) and section.line < procedures[0].line
         if section.is_safe_to_share and is_about_rollback(section):
@@ -316,7 +341,7 @@ class _RoleAssigner:
         if self._inherits_steps(section, section.parent):
             return Role.STEPS
         if section.is_numbered and any(procedure.is_numbered for procedure in procedures):
-            return Role.BACKGROUND  # the coverage check asks about all such siblings at once
+            return Role.BACKGROUND  # a later check asks one question about all skipped numbered sections
         if section.has_instructions:
             self._ask_about_section(section, default=Role.BACKGROUND)
         return Role.BACKGROUND
@@ -325,6 +350,8 @@ class _RoleAssigner:
         """Record a question on whether the sections are alternatives, and return its answer or else its default."""
         titles = list_titles([section.title for section in sections])
         text = f"Are {titles} alternatives?"
+        # Default to running them in order if the author called the parent one procedure and no two roll back the same
+        # thing, or if they are the two halves of one rollback: a checkout and its deployment.
         is_one_procedure = self._is_chosen_as_one_procedure(parent) and not find_same_effect(sections)
         are_numbered_steps = all(section in self.numbered_steps for section in sections)
         is_one_rollback = are_numbered_steps and are_checkout_and_deployment(sections)

@@ -87,7 +87,10 @@ def _drop_invalid_fields(fields: dict[str, Any], problems: tuple[Problem, ...], 
 
 
 def _make_step_manual(steps: object, index: int) -> list[dict[str, Any]]:
-    """Replace the step at `index` with a manual step. If that cannot help, return only the fallback step."""
+    """Replace the invalid step at `index` with a plain manual one, whose instructions are under the key "human".
+
+    If there is no such step, or it is already that plain, all steps are replaced with `FALLBACK_STEP`.
+    """
     if not isinstance(steps, list) or not 0 <= index < len(steps):
         return [FALLBACK_STEP]
     step = steps[index]

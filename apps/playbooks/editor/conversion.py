@@ -98,8 +98,9 @@ def convert(
     name: str = "",
     accepted_keys: Collection[str] = (),
 ) -> Conversion:
-    """Replace a manual step, and the adjacent steps at the positions `absorb`, with the replacement `key`.
+    """Automate the manual step at `position` in the playbook's draft, and return what is needed to undo that.
 
+    `key` selects the automated replacement. `absorb` has the positions of adjacent manual steps that it replaces too.
     A replacement with a risk is applied only if its key is in `accepted_keys`. Raises `InvalidInputError` naming the
     field, `NotFoundError`, or `ApplicationError` if the steps changed since `expected_digest`.
     """
@@ -121,6 +122,7 @@ def convert(
     covered_positions = [position + covered.offset for covered in replacement.covered_steps]
     affected = [*replaced, *covered_positions]
     positions = range(min(affected), max(affected) + 1)
+
     document = to_standard_names(read_document(content))
     converted_steps = _build_steps(document["steps"][position - 1], replacement, name)
     action_index = _find_action(converted_steps)
@@ -129,6 +131,8 @@ def convert(
     new_steps = [*earlier_steps, *converted_steps, *later_steps]
     other_names = [other.name for number, other in enumerate(steps, 1) if number not in positions]
     _make_names_unique(new_steps, other_names)
+
+    # Only that range of the YAML text is rewritten, and its comments are kept.
     lines = "\n".join([*step_order.get_comments(content, positions), *map(step_order.render_step, new_steps)])
     declared_inputs = document.get("inputs") or {}
     added_inputs = {name: fields for name, fields in replacement.inputs.items() if name not in declared_inputs}
@@ -186,7 +190,12 @@ def _get_replaced_positions(steps: Sequence[Step], position: int, absorb: Collec
 
 
 def _build_steps(original: Mapping[str, object], replacement: Replacement, name: str) -> list[dict[str, object]]:
-    """Return the replacement's steps with the fields that they inherit from `original`."""
+    """Return the steps that replace the manual step `original`, with its settings distributed among them.
+
+    All inherit its condition and failure handling, and manual ones also its risk and evidence settings. The first gets
+    what must happen beforehand, such as approvals, and the last what must happen afterwards. The automated action gets
+    the declared data loss, and `name` if that is given.
+    """
 
     def pick(names: Sequence[str]) -> dict[str, object]:
         return {field_name: original[field_name] for field_name in names if field_name in original}
@@ -212,7 +221,10 @@ def _find_action(steps: Sequence[Mapping[str, object]]) -> int:
 def _keep_steps(
     steps: Sequence[Mapping[str, object]], positions: range, converted_position: int, replacement: Replacement
 ) -> list[dict[str, object]]:
-    """Return the steps at `positions` without the commands that the replacement covers."""
+    """Return the steps at the 1-based `positions`, without the commands that an automated step makes unnecessary.
+
+    `replacement` automates the step at `converted_position`, and identifies those neighbours by their offset from it.
+    """
     covered_steps = {converted_position + covered.offset: covered for covered in replacement.covered_steps}
     kept_steps: list[dict[str, object]] = []
     for position in positions:
