@@ -82,7 +82,26 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
     """Yield a sentence for each change: approvals first, then steps, then the other fields."""
     yield from _describe_approval_changes(old, new)
     yield from difference_steps.describe_changes(old, new)
+    yield from _describe_scalar_and_list_changes(old, new)
 
+    before = to_document(old)
+    after = to_document(new)
+    yield from _describe_keyed_changes("input", before.get("inputs", {}), after.get("inputs", {}))
+    # Entries in these lists are matched by an identifying field, such as a contact's name.
+    for field, (noun, id_field) in KEYED_LIST_FIELDS.items():
+        old_entries = {entry[id_field]: entry for entry in before.get(field, [])}
+        new_entries = {entry[id_field]: entry for entry in after.get(field, [])}
+        yield from _describe_keyed_changes(noun, old_entries, new_entries)
+    for field, label in MAPPING_FIELD_LABELS.items():
+        yield from _describe_field_changes(label, before.get(field, {}), after.get(field, {}))
+    if before.get("fits") != after.get("fits"):  # "fits" is the stored name of `applies_to`
+        yield "The playbook scope (organisations and services) changed."
+    if before["slug"] != after["slug"]:
+        yield format_change("Slug", before["slug"], after["slug"])
+
+
+def _describe_scalar_and_list_changes(old: Definition, new: Definition) -> Iterator[str]:
+    """Yield a sentence for each change to a top-level scalar or list field."""
     scalar_labels = {"name": "Name"}
     list_labels = dict(LIST_FIELD_LABELS)
     for name, plain_field in playbook.get_plain_fields().items():
@@ -98,17 +117,6 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
             yield format_change(label, before.get(field), after.get(field))
     for field, label in playbook.order_by_field(list_labels).items():
         yield from _describe_list_changes(label, before.get(field, []), after.get(field, []))
-    yield from _describe_keyed_changes("input", before.get("inputs", {}), after.get("inputs", {}))
-    for field, (noun, key) in KEYED_LIST_FIELDS.items():
-        old_entries = {entry[key]: entry for entry in before.get(field, [])}
-        new_entries = {entry[key]: entry for entry in after.get(field, [])}
-        yield from _describe_keyed_changes(noun, old_entries, new_entries)
-    for field, label in MAPPING_FIELD_LABELS.items():
-        yield from _describe_field_changes(label, before.get(field, {}), after.get(field, {}))
-    if before.get("fits") != after.get("fits"):
-        yield "The playbook scope (organisations and services) changed."
-    if before["slug"] != after["slug"]:
-        yield format_change("Slug", before["slug"], after["slug"])
 
 
 def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str]:
@@ -116,12 +124,14 @@ def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str
     for severity in sorted({*old.approvals_by_severity, *new.approvals_by_severity}):
         old_rule = old.approvals_for(severity)
         new_rule = new.approvals_for(severity)
-        follows_default_rule = old_rule == old.approvals and new_rule == new.approvals  # which is described above
+        # A severity that uses the default rule in both versions would only repeat the changes above.
+        follows_default_rule = old_rule == old.approvals and new_rule == new.approvals
         if not follows_default_rule:
             yield from _describe_rule_changes(f"{severity}: ", old_rule, new_rule)
 
 
 def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Iterator[str]:
+    """Yield a sentence for each change to an approval rule. `prefix` is a severity label such as "P1: ", or empty."""
     if (old.all_of, old.any_of, old.needed) != (new.all_of, new.any_of, new.needed):
         yield (f"{prefix}{_summarise_approver_change(old, new)}: {format_approvers(old)} → {format_approvers(new)}.")
     if old.due_minutes != new.due_minutes:
@@ -135,17 +145,20 @@ def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Itera
 
 
 def _summarise_approver_change(old: Approvals, new: Approvals) -> str:
-    """Summarise how the set of required approvers changed."""
-    removed = set(old.all_of) - set(new.all_of)
-    added = set(new.all_of) - set(old.all_of)
-    only_removes = removed and not added
-    only_adds = added and not removed
-    uses_any_of = old.any_of or new.any_of
-    if uses_any_of or not (only_removes or only_adds):
+    """Return a summary such as "2 required approvers added", or a generic one unless `all_of` only grew or shrank."""
+    removed_roles = set(old.all_of) - set(new.all_of)
+    added_roles = set(new.all_of) - set(old.all_of)
+    if old.any_of or new.any_of:
         return "Required approvers changed"
-    count = len(removed) + len(added)
+    if removed_roles and not added_roles:
+        count = len(removed_roles)
+        verb = "removed"
+    elif added_roles and not removed_roles:
+        count = len(added_roles)
+        verb = "added"
+    else:
+        return "Required approvers changed"
     noun = "approver" if count == 1 else "approvers"
-    verb = "removed" if removed else "added"
     return f"{count} required {noun} {verb}"
 
 

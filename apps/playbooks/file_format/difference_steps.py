@@ -58,6 +58,7 @@ def _match_steps(old: tuple[Step, ...], new: tuple[Step, ...]) -> dict[int, int]
                 matches[new_index] = old_index
                 unmatched_old.remove(old_index)
 
+    # Treat a remaining step as edited if an unmatched old step of the same type had its position.
     for index, step in enumerate(new):
         is_unmatched_in_both = index not in matches and index in unmatched_old
         if is_unmatched_in_both and type(old[index]) is type(step):
@@ -80,16 +81,18 @@ def _describe_moves(new: Definition, pairs: list[tuple[int, int]]) -> Iterator[s
 
     `pairs` has the `(old index, new index)` of each step that is in both versions, in the new order.
     """
-    order = [old_index for old_index, _ in pairs]
-    unmoved = _longest_increasing_subsequence(order)
-    for index, (old_index, new_index) in enumerate(pairs):
+    old_indexes = [old_index for old_index, _ in pairs]
+    # The largest set of steps that kept their relative order counts as unmoved.
+    unmoved = _longest_increasing_subsequence(old_indexes)
+    for position, (old_index, new_index) in enumerate(pairs):
         if old_index in unmoved:
             continue
-        later_unmoved = [later for later in order[index + 1 :] if later in unmoved]
-        if later_unmoved:
-            destination = f"before step {later_unmoved[0] + 1}"
+        successors = old_indexes[position + 1 :]
+        next_unmoved = next((successor for successor in successors if successor in unmoved), None)
+        if next_unmoved is not None:
+            destination = f"before step {next_unmoved + 1}"
         else:
-            predecessor = order[index - 1]
+            predecessor = old_indexes[position - 1]
             destination = f"after step {predecessor + 1}"
         yield f"Step {old_index + 1} moved {destination}: {new.steps[new_index].name}."
 
@@ -172,7 +175,8 @@ def _describe_check_changes(position: int, old: CheckStep, new: CheckStep) -> It
     if old_timeout != new_timeout:
         direction = "increased" if new_timeout > old_timeout else "decreased"
         yield f"Step {position} check timeout {direction} from {old_timeout}s to {new_timeout}s."
-    if old.check.use != new.check.use:  # another kind of check, whose fields are not comparable
+    # `use` names a provider check and is empty for an HTTP check. Different kinds of check have no comparable fields.
+    if old.check.use != new.check.use:
         old_target = old.check.use or old.check.path or old.check.url
         new_target = new.check.use or new.check.path or new.check.url
         yield format_change(f"Step {position} check", old_target, new_target)

@@ -104,8 +104,11 @@ def to_stored_names(value: object, scope: str = ROOT_SCOPE) -> Any:
 
 
 def _rename_keys(value: object, scope: str, names: Mapping[str, Mapping[str, str]]) -> object:
-    """Rename fields recursively. `scope` is the kind of mapping, such as "step"; `names` has renames by scope."""
-    if not scope:  # nothing under this field was renamed
+    """Rename fields recursively, using `names[scope][old name]` as the new name.
+
+    `scope` says what `value` represents, such as "step" or "condition". It is "" if there is nothing to rename in it.
+    """
+    if not scope:
         return value
     renames = names.get(scope, {})
     if isinstance(value, list):
@@ -116,15 +119,15 @@ def _rename_keys(value: object, scope: str, names: Mapping[str, Mapping[str, str
             new_name = renames.get(name, name)
             renamed[new_name] = _rename_keys(child, get_child_scope(scope, name), names)
         return renamed
-    if scope == "condition" and isinstance(value, str):  # a condition names a fact, as in "not release.flags"
-        fact = value.removeprefix("not ")
-        return value.replace(fact, renames.get(fact, fact))
+    if scope == "condition" and isinstance(value, str):  # an optionally negated name, such as "not release.flags"
+        old_name = value.removeprefix("not ")
+        return value.replace(old_name, renames.get(old_name, old_name))
     return value
 
 
 def to_stored_path(path: str) -> str:
-    """Return a path such as `steps[2].timeout_seconds` with the stored field names."""
-    scope = ROOT_SCOPE
+    """Convert a YAML path to the stored field names: `steps[2].timeout_seconds` → `steps[2].gives_up_seconds`."""
+    scope = ROOT_SCOPE  # the kind of mapping that contains the current segment, such as "step"
     segments = []
     for segment in path.split("."):
         name, _, _ = segment.partition("[")
@@ -142,11 +145,12 @@ def add_stored_paths(source_map: SourceMap) -> SourceMap:
 
 
 def standardise_node(node: Node, problems: list[Problem], scope: str = ROOT_SCOPE) -> Node:
-    """Return `node` with the standard field names, and add a problem for each field that is set under both names.
+    """Return `node` with its deprecated field names replaced, and add a problem for each field set under both names.
 
-    Paths and positions still refer to the source.
+    `scope` is the kind of mapping, such as "step", or "" if it cannot contain deprecated names. Paths and positions
+    still refer to the source.
     """
-    if not scope:  # nothing under this field was renamed
+    if not scope:
         return node
     if isinstance(node.value, list):
         return replace(node, value=[standardise_node(child, problems, scope) for child in node.value])
@@ -164,10 +168,10 @@ def standardise_node(node: Node, problems: list[Problem], scope: str = ROOT_SCOP
 
 
 def standardise_text(content: str, only_field: str = "") -> str:
-    """Return a valid playbook's YAML with the standard field names. Comments, layout and values are unchanged.
+    """Replace the deprecated field names in a valid playbook's YAML, preserving comments, layout and values.
 
-    `only_field` restricts the change to the top-level field with that stored name. Text that parses only after the
-    reader's repairs, such as removing code fences, is returned unchanged.
+    To update only one top-level field, pass its stored (pre-rename) name as `only_field`. Text that is not valid YAML
+    as it stands, such as a playbook inside Markdown code fences, is returned unchanged.
     """
     if not DEPRECATED_NAME_RE.search(content):
         return content
@@ -192,8 +196,11 @@ def standardise_text(content: str, only_field: str = "") -> str:
 
 
 def _iter_deprecated_scalars(node: YamlNode, scope: str) -> Iterator[tuple[YamlNode, str]]:
-    """Yield each deprecated key or condition under a node with its standard text, in source order."""
-    if not scope:  # nothing under this field was renamed
+    """Yield `(scalar node, replacement text)` for each deprecated field name or `only_if` condition, in source order.
+
+    `scope` says what `node` represents, such as "step" or "condition". It is "" if no deprecated name can occur in it.
+    """
+    if not scope:
         return
     if scope == "condition" and isinstance(node, ScalarNode):
         standard_text = to_standard_names(node.value, scope)

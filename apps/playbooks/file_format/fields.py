@@ -63,13 +63,13 @@ class FieldReader:
         self.subject = subject  # names the mapping in messages, such as "Step 2"
         self.nodes: dict[str, Node] = node.value if isinstance(node.value, dict) else {}
         self.is_mapping = isinstance(node.value, dict)
-        self.requested: list[str] = []
+        self.requested: list[str] = []  # the field names read so far; `finish()` reports the others as unknown
         if not self.is_mapping:
             context.report(node, f"{subject} must be a mapping of fields to values.")
 
     def get(self, name: str, *, required: bool = False) -> Node | None:
         """Return the field's node, or None if it is absent or null."""
-        self.requested.append(name)
+        self.requested.append(name)  # `finish()` reports fields that were never requested as unknown
         node = self.nodes.get(name)
         if node is None or node.value is None:
             if required and self.is_mapping:
@@ -96,7 +96,7 @@ class FieldReader:
         node = self.get(name)
         if node is None:
             return None
-        _, _, unit = name.rpartition("_")  # such as "minutes" in "due_minutes"
+        _, _, unit = name.rpartition("_")  # duration fields end with their unit, as in "due_minutes"
         value = _parse_integer(node.value, unit)
         if value is None or not minimum <= value <= maximum:
             message = f"“{name}” must be an integer between {minimum} and {maximum}."
@@ -193,11 +193,11 @@ class FieldReader:
                 close_matches = get_close_matches(truncated_name, known_names, n=1)
                 hint = f" Did you mean “{close_matches[0]}”?" if close_matches else ""
                 message = f"{self.subject} has an unknown field “{truncated_name}”.{hint}"
-                self.context.problems.append(Problem(message, node.path, node.key_line, None))
+                self.context.problems.append(Problem(message, node.path, line=node.key_line))
 
 
 def _parse_integer(value: object, unit: str) -> int | None:
-    """Return an integer, quoted integer or duration string as an int, otherwise None."""
+    """Convert 15 or "15" to an int, or return None if invalid. If `unit` is a time unit, "1h30" is also accepted."""
     if isinstance(value, str):
         if unit not in DURATION_UNITS:
             return int(value) if INTEGER_RE.fullmatch(value) else None
@@ -214,7 +214,7 @@ def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int,
         hint = " Put the number in quotes." if isinstance(node.value, float) else ""
         context.report(node, f"“{name}” must be a string.{hint}")
         return ""
-    text = node.raw_text or str(node.value)
+    text = node.raw_text or str(node.value)  # `raw_text` keeps an integer's original spelling
     if not text.strip():
         context.report(node, f"“{name}” must not be empty.")
     is_single_line_field = max_length <= MAX_NAME_LENGTH

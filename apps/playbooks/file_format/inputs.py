@@ -29,7 +29,7 @@ PULL_REQUEST_REFERENCE_RE = re.compile(rf"(?:[#!]|{PULL_REQUEST_URL_PATTERN})([0
 def resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> dict[str, str | list[str]]:
     """Return a value for every declared input: the submitted value, else the default, else empty.
 
-    An explicitly cleared value stays empty, unless the default is a blank such as `<REVISION>`. A naive time is
+    An explicitly cleared value stays empty, unless the default is a placeholder such as `<REVISION>`. A naive time is
     interpreted in the active time zone: the user's in the browser, UTC for API clients.
 
     Raises a validation error for an undeclared name, a missing required input or a value of the wrong type. Problem
@@ -66,7 +66,7 @@ def get_default_error(declaration: Input) -> str:
     """Return the reason why an input's default is invalid, or an empty string."""
     if declaration.default is not None:
         try:
-            _resolve_value(declaration, None)
+            _resolve_value(declaration, raw_value=None)  # with no submitted value, this validates the default
         except ParseError as error:
             return str(error)
     return ""
@@ -79,8 +79,9 @@ def _parse_number(text: str) -> int | float:
 def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
     """Return the submitted value, or else the default, validated for the input's kind. Raises `ParseError`."""
     kind = declaration.kind
-    # A choice, or a default such as `<REVISION>`, cannot be cleared: submitting a blank restores the default.
-    cannot_be_cleared = kind is InputKind.CHOICE or BLANK_DEFAULT_RE.fullmatch(str(declaration.default))
+    # A placeholder default such as `<REVISION>` must stay visible in a command until the operator replaces it.
+    has_placeholder_default = BLANK_DEFAULT_RE.fullmatch(str(declaration.default))
+    cannot_be_cleared = kind is InputKind.CHOICE or has_placeholder_default
     is_blank = isinstance(raw_value, str) and not raw_value.strip()
     reverts_to_default = is_blank and cannot_be_cleared
     if raw_value is None or reverts_to_default:
@@ -92,6 +93,12 @@ def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
 
     if kind is InputKind.LIST:
         return _validate_list(raw_value)
+    return _validate_scalar(declaration, raw_value)
+
+
+def _validate_scalar(declaration: Input, raw_value: object) -> str:
+    """Return the value as a normalised string. Raises `ParseError` if it is invalid for the input's kind."""
+    kind = declaration.kind
     text = _coerce_to_text(kind, raw_value)
     if not isinstance(text, str):
         raise ParseError("The value must be a string.")
@@ -114,7 +121,7 @@ def _coerce_to_text(kind: InputKind, raw_value: object) -> object:
             return "yes" if raw_value else "no"
     elif kind is InputKind.NUMBER and isinstance(raw_value, int | float):
         if not isfinite(raw_value):
-            return ""
+            return ""  # makes NaN and infinity fail number validation
         return format(Decimal(repr(raw_value)), "f")  # never in exponent notation
     return raw_value
 
@@ -126,7 +133,7 @@ def _normalise_yes_no(text: str) -> str:
 
 
 def _normalise_number(text: str) -> str:
-    # Users paste “#123” or a pull request URL into numeric inputs.
+    """Return a valid numeric string: “12,5” becomes “12.5”, and a pasted “#123” or pull request URL becomes “123”."""
     if reference := PULL_REQUEST_REFERENCE_RE.fullmatch(text):
         return reference[1]
     if DECIMAL_COMMA_RE.fullmatch(text):

@@ -44,7 +44,10 @@ def parse_step_rule(fields: FieldReader) -> Approvals | None:
 
 
 def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
-    """Parse one rule, taking unset values from `defaults`."""
+    """Parse an approval rule, taking unset values from `defaults`.
+
+    A rule requires either one approver for every role in `all_of`, or `needed` approvers from the roles in `any_of`.
+    """
     all_of = fields.read_slugs("all_of")
     any_of = fields.read_slugs("any_of")
     needed = fields.read_integer("needed", minimum=1, maximum=20)
@@ -73,7 +76,7 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,
         ladder=_parse_escalation_policy(fields) or defaults.ladder,
     )
-    if has_all_of or has_any_of:
+    if has_all_of or has_any_of:  # otherwise, the approvers are inherited from `defaults`
         rule = replace(rule, all_of=all_of, any_of=any_of, needed=needed or 1)
     return rule
 
@@ -101,9 +104,10 @@ def _parse_severity_overrides(fields: FieldReader, rule: Approvals) -> dict[str,
     if node is None:
         return {}
     severity_fields = FieldReader(node, fields.context, "“by_severity”")
+    # Accept spellings such as "p-1" for "P1". If two keys collide, keep the originals so that `finish()` reports them.
     nodes_by_code = {normalise_severity(name) or name: child for name, child in severity_fields.nodes.items()}
-    # If two keys normalise to the same severity, keep the original keys so that neither is dropped silently.
-    if len(nodes_by_code) == len(severity_fields.nodes):
+    has_collision = len(nodes_by_code) != len(severity_fields.nodes)
+    if not has_collision:
         severity_fields.nodes = nodes_by_code
 
     overrides: dict[str, Approvals] = {}

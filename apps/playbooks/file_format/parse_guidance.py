@@ -102,9 +102,9 @@ def parse_targets(fields: FieldReader) -> Targets | None:
     for attribute in Targets.__dataclass_fields__:
         yaml_name = get_standard_name(attribute, "targets")
         minutes[attribute] = target_fields.read_integer(yaml_name, minimum=1, maximum=MAX_TARGET_MINUTES)
-    targets = Targets(**minutes)
     target_fields.finish()
-    return targets if targets != Targets() else None
+    has_any_target = any(value is not None for value in minutes.values())
+    return Targets(**minutes) if has_any_target else None
 
 
 def parse_triggers(fields: FieldReader) -> tuple[Trigger, ...]:
@@ -113,6 +113,7 @@ def parse_triggers(fields: FieldReader) -> tuple[Trigger, ...]:
 
 
 def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
+    """Parse a reason to consider this playbook: free text, or a mapping with a monitored signal and its threshold."""
     if not isinstance(node.value, dict):
         return Trigger(text=parse_text(node, context, "triggers", max_length=MAX_TEXT_LENGTH))
     fields = FieldReader(node, context, "A trigger")
@@ -141,6 +142,10 @@ def parse_decisions(fields: FieldReader) -> tuple[DecisionRule, ...]:
 
 
 def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
+    """Parse a row of the decision matrix: an issue, its conditions and a recommendation (by default, this playbook).
+
+    Several `DecisionRule` attributes keep their YAML field's former name, such as `wrong` for `symptoms`.
+    """
     fields = FieldReader(node, context, "A decision rule")
     rule = DecisionRule(
         issue=fields.read_text("issue", required=True, max_length=MAX_TEXT_LENGTH),
@@ -151,6 +156,7 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
         error_rate_up_to_percent=fields.read_number("error_rate_up_to_percent"),
         fix_above_minutes=fields.read_integer("time_to_fix_above_minutes", 1, MAX_TARGET_MINUTES),
         no_workaround=fields.read_boolean("no_workaround"),
+        # Keep an unrecognised severity as written, so that it is reported below.
         severity=normalise_severity(fields.read_text("severity")) or fields.read_text("severity"),
         choose=fields.read_choice("recommendation", Recommendation, Recommendation.THIS),
         respond_minutes=fields.read_integer("respond_minutes", 0, MAX_TARGET_MINUTES),

@@ -159,13 +159,14 @@ def parse_verification(fields: FieldReader, used_ids: set[str]) -> tuple[Stage, 
 
 
 def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage:
+    """Parse a follow-up verification period, whose start and end are in minutes after the run ends."""
     fields = FieldReader(node, context, "A stage")
     from_minutes = fields.read_integer("from_minutes", 0, MAX_STAGE_MINUTES) or 0
     until_minutes = fields.read_integer("until_minutes", 1, MAX_STAGE_MINUTES)
     stage = Stage(
         title=fields.read_text("title", required=True),
         from_minutes=from_minutes,
-        until_minutes=until_minutes or (from_minutes + 1),  # a stand-in if it is missing or invalid
+        until_minutes=until_minutes or (from_minutes + 1),  # the fallback lets parsing continue after an error
         checks=_parse_stage_checks(fields),
         items=tuple(parse_checklist_item(item_node, context, used_ids) for item_node in fields.read_list("items")),
     )

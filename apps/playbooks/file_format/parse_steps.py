@@ -37,6 +37,7 @@ def parse_step_list(fields: FieldReader) -> tuple[Step, ...]:
     """Parse the steps. A playbook needs at least one."""
     nodes = fields.read_list("steps", required=True)
     steps_node = fields.nodes.get("steps")
+    # Check the raw value, because `nodes` is also empty after `read_list` has reported a missing or invalid list.
     if steps_node is not None and steps_node.value == []:
         fields.context.report(steps_node, "A playbook must have at least one step.")
     return tuple(parse_step(node, position, fields.context) for position, node in enumerate(nodes, start=1))
@@ -67,7 +68,7 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     """Parse a step of any kind. `position` is 1-based and is used in error messages."""
     fields = FieldReader(node, context, f"Step {position}")
     kinds = [kind for kind in STEP_KINDS if kind in fields.nodes]
-    is_gate = not kinds and "approvals" in fields.nodes
+    is_gate = not kinds and "approvals" in fields.nodes  # a gate does nothing but wait for approval
     has_valid_kind = is_gate or len(kinds) == 1
     if fields.is_mapping and not has_valid_kind:
         message = f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”."
@@ -90,11 +91,11 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
 
 
 def _parse_common_fields(fields: FieldReader) -> Step:
-    """Parse the fields that all kinds of step have."""
+    """Parse the fields that all kinds of step have. Several `Step` attributes keep their YAML field's former name."""
     default_on_failure = OnFailure.HALT
     if "use" in fields.nodes:
-        role, _, _action = str(fields.nodes["use"].value).partition(".")
-        if role in MESSAGE_ROLES:  # by default, a failed message does not stop the run
+        connection_role, _, _action = str(fields.nodes["use"].value).partition(".")
+        if connection_role in MESSAGE_ROLES:  # by default, failing to send a message does not stop the run
             default_on_failure = OnFailure.CONTINUE
     return Step(
         name=fields.read_text("name", required=True),
@@ -168,11 +169,15 @@ def _parse_check_step(fields: FieldReader, common: Step) -> Step:
 
 
 def _parse_check(node: Node, context: ParseContext) -> Check:
+    """Parse a provider check (one with `use`) or an HTTP check.
+
+    The check must pass within `within_seconds` and then keep passing for `stable_minutes`.
+    """
     fields = FieldReader(node, context, "A check")
-    within_seconds = fields.read_integer("within_seconds", 1, MAX_STEP_SECONDS) or CHECK_WITHIN_SECONDS
-    holds_minutes = fields.read_integer("stable_minutes", 1, MAX_STEP_SECONDS // 60) or 0
+    within_seconds = fields.read_integer("within_seconds", minimum=1, maximum=MAX_STEP_SECONDS) or CHECK_WITHIN_SECONDS
+    stable_minutes = fields.read_integer("stable_minutes", minimum=1, maximum=MAX_STEP_SECONDS // 60) or 0
     base_check = _parse_provider_check(fields) if "use" in fields.nodes else _parse_http_check(fields)
-    check = replace(base_check, within_seconds=within_seconds, holds_minutes=holds_minutes)
+    check = replace(base_check, within_seconds=within_seconds, holds_minutes=stable_minutes)
     fields.finish()
     target_fields = [name for name in CHECK_TARGET_FIELDS if name in fields.nodes]
     if fields.is_mapping and len(target_fields) != 1:

@@ -43,12 +43,10 @@ def parse_json_text(text: str | bytes) -> Definition:
     """Parse a playbook from JSON text. Malformed JSON and duplicate keys also raise a validation error."""
     try:
         document = json.loads(text, object_pairs_hook=_reject_duplicate_keys)
-    except InvalidPlaybookError:
-        raise
     except (ValueError, RecursionError) as error:  # JSON and Unicode decode errors are ValueErrors
         line = getattr(error, "lineno", None)
         column = getattr(error, "colno", None)
-        raise InvalidPlaybookError([Problem("Invalid JSON.", "", line, column)]) from error
+        raise InvalidPlaybookError([Problem("Invalid JSON.", line=line, column=column)]) from error
     return parse_json(document)
 
 
@@ -62,9 +60,12 @@ def _reject_duplicate_keys(pairs: list[tuple[str, object]]) -> dict[str, object]
 
 
 def _parse_definition(root: Node) -> Definition:
+    """Parse a whole playbook, or raise `InvalidPlaybookError` with the problems found in all of its fields."""
     context = ParseContext()
-    fields = FieldReader(field_names.standardise_node(root, context.problems), context, "A playbook")
+    standard_root = field_names.standardise_node(root, context.problems)  # replaces deprecated field names
+    fields = FieldReader(standard_root, context, subject="A playbook")
     _validate_version(fields)
+    # Parse the inputs first, because placeholders and conditions in other fields refer to them.
     inputs = parse_people.parse_inputs(fields)
     context.inputs = frozenset(declaration.name for declaration in inputs)
     used_ids: set[str] = set()  # item IDs must be unique across checklists and verification stages
@@ -75,7 +76,7 @@ def _parse_definition(root: Node) -> Definition:
         **_parse_plain_fields(fields),
         links=parse_guidance.parse_links(fields),
         contacts=parse_guidance.parse_contacts(fields),
-        fits=_parse_fits(fields),
+        fits=_parse_applicability(fields),
         recovery=parse_guidance.parse_recovery(fields),
         triggers=parse_guidance.parse_triggers(fields),
         decisions=parse_guidance.parse_decisions(fields),
@@ -97,7 +98,7 @@ def _parse_definition(root: Node) -> Definition:
 
 
 def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
-    """Parse all fields declared as plain. `summary` and `language` have custom parsers."""
+    """Parse the top-level fields that hold a scalar or a list of strings, as keyword arguments for `Definition`."""
     custom_parsers = {"summary": _parse_summary, "language": parse_guidance.parse_language}
     values: dict[str, object] = {}
     for name, plain_field in playbook.get_plain_fields().items():
@@ -105,7 +106,8 @@ def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
             values[name] = custom_parsers[name](fields)
         else:
             read_field = PLAIN_FIELD_READERS[plain_field.kind]
-            values[name] = read_field(fields, field_names.get_standard_name(name), plain_field)
+            yaml_name = field_names.get_standard_name(name)
+            values[name] = read_field(fields, yaml_name, plain_field)
     return values
 
 
@@ -126,13 +128,13 @@ def _parse_summary(fields: FieldReader) -> str:
     return summary
 
 
-def _parse_fits(fields: FieldReader) -> Applicability:
+def _parse_applicability(fields: FieldReader) -> Applicability:
     node = fields.get("applies_to")
     if node is None:
         return Applicability()
-    fits_fields = FieldReader(node, fields.context, "“applies_to”")
+    scope_fields = FieldReader(node, fields.context, "“applies_to”")
     applicability = Applicability(
-        organisations=fits_fields.read_slugs("organisations"), services=fits_fields.read_slugs("services")
+        organisations=scope_fields.read_slugs("organisations"), services=scope_fields.read_slugs("services")
     )
-    fits_fields.finish()
+    scope_fields.finish()
     return applicability
