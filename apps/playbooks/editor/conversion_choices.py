@@ -67,7 +67,11 @@ class ReplacementGroup:
 
 
 def get_surroundings(steps: Sequence[Step], position: int) -> Surroundings:
-    """Return the steps around the 1-based `position`. Those that a conversion must not change are pinned."""
+    """Return the neighbours of the manual step at the 1-based `position`, which is about to be automated.
+
+    The new action may take over commands from a neighbour, unless that neighbour is pinned. A neighbour is pinned if it
+    is already automated, restores a database, or has conditions or safeguards of its own.
+    """
     index = position - 1
     step = steps[index]
 
@@ -89,9 +93,9 @@ def shares_safeguards(step: Step, other: Step) -> bool:
         return False
     has_own_approvals = other.approvals is not None and other.approvals != step.approvals
     has_own_fallback = other.if_it_fails and other.if_it_fails != step.if_it_fails
-    has_own_losses = any(loss not in step.losses for loss in other.losses)
-    toggles_mode = other.turns_on or other.turns_off
-    return not (has_own_approvals or has_own_fallback or has_own_losses or toggles_mode)
+    declares_other_data_loss = any(loss not in step.losses for loss in other.losses)
+    toggles_mode = other.turns_on or other.turns_off  # a mode that is turned off again however the run ends
+    return not (has_own_approvals or has_own_fallback or declares_other_data_loss or toggles_mode)
 
 
 def build_remainder(covered: CoveredStep) -> list[dict[str, object]]:
@@ -107,12 +111,17 @@ def list_offers(step: HumanStep, surroundings: Surroundings = NO_SURROUNDINGS) -
 def list_groups(
     step: HumanStep, connections: Connections, surroundings: Surroundings = NO_SURROUNDINGS
 ) -> list[ReplacementGroup]:
-    """Return every replacement: a short list of suggestions, the other connected actions by role, then the rest."""
+    """Return the automated steps that could replace a manual step, grouped for display.
+
+    Suggestions come first, then connected actions by connection role, then the actions of unconnected providers.
+    """
+    # Both are keyed by `use`, which identifies an action as "<connection role>.<action name>".
     connected: dict[str, Replacement] = {}
     unconnected: dict[str, Replacement] = {}
     for use, implementations in get_installed_catalogue().actions_by_use:
         role, _, _action_name = use.partition(".")
         available = [candidate for candidate in implementations if (role, candidate.provider) in connections]
+        # The generic HTTP provider can fill every role, so it is listed only where it is connected.
         specific = [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]
         if available:
             provider_names = " or ".join(dict.fromkeys(candidate.name for candidate in available))
@@ -121,7 +130,7 @@ def list_groups(
             unconnected[use] = _build_action(step, use, specific[0], note=f"{ROLES[role]}, not connected")
 
     # Suggested actions move out of their own groups. A rollback is suggested even if it is not connected.
-    suggested = list_offers(step, surroundings)
+    suggested = list_offers(step, surroundings)  # actions equivalent to commands in the step's instructions
     if ROLLBACK_USE in unconnected:
         suggested.append(unconnected.pop(ROLLBACK_USE))
     for common_use in COMMON_USES:
@@ -147,7 +156,9 @@ def find_replacement(
 
 
 def _build_offer(step: HumanStep, offer: Offer) -> Replacement:
-    steps = to_standard_names(apply_offer(step.name, step.instructions, offer), "step")
+    """Return the editor option for `offer`, a proposal to automate commands in the manual step's instructions."""
+    converted_steps = apply_offer(step.name, step.instructions, offer)
+    steps = to_standard_names(converted_steps, scope="step")
     is_destructive = offer.destructive or any(_iter_destructive_actions(steps))
     return Replacement(
         key=OFFER_PREFIX + offer.key,
@@ -163,6 +174,7 @@ def _build_offer(step: HumanStep, offer: Offer) -> Replacement:
 
 
 def _build_action(step: HumanStep, use: str, implementation: ProviderAction, note: str) -> Replacement:
+    """Return the option to replace a manual step with the provider action `use`, written as "<role>.<action>"."""
     title = implementation.action.title
     parameters = {"with": dict(DEFAULT_PARAMETERS[use])} if use in DEFAULT_PARAMETERS else {}
     steps = [{"name": title, "use": use, **parameters}]
@@ -184,7 +196,11 @@ def _iter_destructive_actions(steps: Sequence[Mapping[str, object]]) -> Iterator
 
 
 def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, object]], *, is_destructive: bool) -> str:
-    """State what the action can destroy, and which of the manual step's safeguards it does not inherit."""
+    """Return the warning to show before the manual `step` is replaced by the automated `steps`, or "".
+
+    It states what data can be lost, and which approval rules will no longer apply. `is_destructive` can be true even if
+    the provider catalogue marks none of the actions as destructive; approval rules go by the catalogue.
+    """
     destructive_actions = [candidate.action for candidate in _iter_destructive_actions(steps)]
     sentences = []
     if is_destructive:
@@ -196,13 +212,14 @@ def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, obj
         sentences.append(
             "The action is not marked as destructive, so approval rules for destructive steps will not cover it."
         )
-    uses = [str(fields.get("use", "")) for fields in steps]
-    if step.restores and not any(_is_restore(use) for use in uses):
+    action_ids = [str(fields.get("use", "")) for fields in steps]
+    if step.restores and not any(_is_restore(action_id) for action_id in action_ids):
         sentences.append("The action is not marked as a restore, so approval rules for restores will not cover it.")
     return " ".join(sentences)
 
 
 def _is_restore(use: str) -> bool:
+    """Return True if any provider's implementation of `use` ("<role>.<action>") restores or changes a database."""
     role, _, name = use.partition(".")
     return any(
         is_restore(role, name, candidate.action.risk) for candidate in get_installed_catalogue().get_actions(use)

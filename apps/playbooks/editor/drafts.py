@@ -115,16 +115,17 @@ def save(playbook: Playbook, *, by: Person, content: str, version: DraftVersion)
         return _create_first_draft(playbook, by=by, content=content, number=version.number)
     if draft is None or draft.number != version.number:
         raise _build_draft_conflict(playbook, draft, content)
-    # -1 never matches an edit count, so saving over a draft that the form did not know about is a conflict.
+    # `edits` is None if the form was loaded before this draft existed. -1 matches no edit count, forcing a conflict.
     expected_edits = -1 if version.edits is None else version.edits
     return lifecycle.revise(draft, by=by, content=content, edits=expected_edits)
 
 
 @transaction.atomic
 def save_and_publish(playbook: Playbook, *, by: Person, content: str, version: DraftVersion, comment: str) -> Revision:
-    """Save and publish `content` atomically: if either is rejected, neither happens.
+    """Save and publish `content` in one transaction. If publishing is rejected, the save is rolled back too.
 
-    If only justifications for warnings are missing, it is saved as a draft; they are entered on the revision's page.
+    The exception is lint warnings that still need a justification: the draft is then saved and returned unpublished,
+    so that the author can justify them on the revision's page.
     """
     revision = save(playbook, by=by, content=content, version=version)
     try:

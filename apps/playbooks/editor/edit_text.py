@@ -33,20 +33,27 @@ class LineRange:
 def set_fields(content: str, fields: Mapping[str, object]) -> str:
     """Return `content` with the given top-level fields set. None or an empty value removes a field.
 
-    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full. A renamed field has an
-    old stored name and a standard name. `fields` may use either; a field that changes gets the standard name.
+    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full.
+
+    Some fields have both a legacy ("stored") name and a current ("standard") name. `fields` may use either.
     """
-    for name, value in to_stored_names(dict(fields)).items():
-        current_value = read_document(content).get(name)
+    for stored_name, value in to_stored_names(dict(fields)).items():
+        current_value = read_document(content).get(stored_name)
         is_already_absent = current_value is None and not value
-        if current_value == value or is_already_absent:
-            continue
-        content = standardise_text(content, only_field=name)
-        [(standard_name, standard_value)] = to_standard_names({name: value}).items()
-        document = reader.parse_yaml(content).to_python()
-        name_in_text = name if name in document else standard_name
-        content = _set_field(content, document, name_in_text, standard_value)
+        if current_value != value and not is_already_absent:
+            content = _standardise_and_set_field(content, stored_name, value)
     return content
+
+
+def _standardise_and_set_field(content: str, stored_name: str, value: object) -> str:
+    """Set a top-level field in the YAML, and rename its legacy ("stored") keys to their current ("standard") names."""
+    content = standardise_text(content, only_field=stored_name)
+    standard_field = to_standard_names({stored_name: value})
+    standard_name, standard_value = standard_field.popitem()
+    document = reader.parse_yaml(content).to_python()
+    # The legacy name remains if `standardise_text` could not parse the text, for example because of code fences.
+    name_in_text = stored_name if stored_name in document else standard_name
+    return _set_field(content, document, name_in_text, standard_value)
 
 
 def read_document(content: str) -> Any:
@@ -61,7 +68,8 @@ def find_field_ranges(content: str) -> dict[str, LineRange] | None:
         return None
     lines = content.split("\n")
     starts = {name: (node.key_line or 0) - 1 for name, node in root.value.items()}  # `key_line` is 1-based
-    if len(set(starts.values())) < len(starts):
+    keys_share_a_line = len(set(starts.values())) < len(starts)
+    if keys_share_a_line:
         return None
     for index in starts.values():
         if not lines[index] or lines[index].startswith((" ", "{", "?")):  # indented, flow-style or an explicit key
@@ -129,8 +137,8 @@ def _merge_field(old_text: str, name: str, value: object) -> list[str]:
     yaml.width = 1_000_000  # never wrap lines
     # Match the list indentation that the author used.
     first_item = LIST_ITEM_RE.search(old_text)
-    offset = len(first_item[1]) if first_item else 2
-    yaml.indent(mapping=2, sequence=offset + 2, offset=offset)
+    dash_indent = first_item.group().index("-") if first_item else 2
+    yaml.indent(mapping=2, sequence=dash_indent + len("- "), offset=dash_indent)
     buffer = StringIO()
     try:
         document = yaml.load(old_text)
@@ -176,26 +184,26 @@ def to_yaml_value(value: object) -> object:
 
 def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     """Return `new` as a YAML sequence that keeps the comments and style of the corresponding entries in `old`."""
-    # First pair each new value with an equal old entry. Its origin is that entry's index.
+    # For each new value, find the index of an equal old entry, or None. Each old entry is used only once.
     unmatched = list(range(len(old)))
-    origins: list[int | None] = []
+    old_indexes: list[int | None] = []
     for value in new:
         match_index = next((index for index in unmatched if old[index] == value), None)
-        origins.append(match_index)
+        old_indexes.append(match_index)
         if match_index is not None:
             unmatched.remove(match_index)
 
     merged = CommentedSeq()
-    for index, (value, origin) in enumerate(zip(new, origins, strict=True)):
-        if origin is None and index in unmatched:  # assume that the old entry at this position was edited
-            unmatched.remove(index)
-            origin = index
-        if origin is None:
+    for new_index, (value, old_index) in enumerate(zip(new, old_indexes, strict=True)):
+        if old_index is None and new_index in unmatched:  # assume that the old entry at this position was edited
+            unmatched.remove(new_index)
+            old_index = new_index
+        if old_index is None:
             merged.append(to_yaml_value(value))
             continue
-        merged.append(merge(old[origin], value))
-        if origin in old.ca.items:  # ruamel.yaml keeps comments in `ca`, and the format in `fa`
-            merged.ca.items[index] = old.ca.items[origin]
+        merged.append(merge(old[old_index], value))
+        if old_index in old.ca.items:  # ruamel.yaml keeps comments in `ca`, and the format in `fa`
+            merged.ca.items[new_index] = old.ca.items[old_index]
     merged.ca.comment = old.ca.comment
     if old.fa.flow_style():
         merged.fa.set_flow_style()

@@ -73,9 +73,9 @@ def get_playbook_specs() -> dict[str, FieldSpec]:
 
 def build_spec(path: str, schema: dict[str, Any]) -> FieldSpec:
     """Build a field's spec from its schema. `path` is the dotted field path without list indexes."""
-    spec = _build_line_spec(path)
+    spec = _build_line_spec(path)  # a single-line text field, refined below
     schema = _unwrap_optional(schema)
-    if spec.name in FREE_FORM_FIELDS:
+    if spec.name in FREE_FORM_FIELDS:  # arbitrary mappings, editable only in YAML
         return replace(spec, kind="free")
     if spec.name in KIND_BY_FIELD_NAME and schema.get("type") != "array":
         return replace(spec, kind=KIND_BY_FIELD_NAME[spec.name])
@@ -105,18 +105,18 @@ def _build_list_spec(spec: FieldSpec, path: str, items: dict[str, Any]) -> Field
         return replace(spec, kind="roles")
     if "enum" in items:
         return replace(spec, kind="choices", options=tuple(items["enum"]))
-    options = items.get("anyOf", ())
-    object_schema = next((option for option in options if "properties" in option), items)
+    item_variants = items.get("anyOf", ())
+    object_schema = next((variant for variant in item_variants if "properties" in variant), items)
     fields = _build_member_specs(path, object_schema)
-    if not fields:
+    if not fields:  # the items are strings, edited one per line
         return replace(spec, kind="lines")
 
     # If an item can also be a plain string, that string is shorthand for its text or its title.
-    accepts_scalar = any("type" in option and "properties" not in option for option in options)
-    short = ""
+    accepts_scalar = any("type" in variant and "properties" not in variant for variant in item_variants)
+    shorthand_key = ""
     if accepts_scalar:
-        short = next((name for name in ("text", "title") if name in object_schema["properties"]), "")
-    return replace(spec, kind="rows", fields=fields, short=short)
+        shorthand_key = next((name for name in ("text", "title") if name in object_schema["properties"]), "")
+    return replace(spec, kind="rows", fields=fields, short=shorthand_key)
 
 
 def _build_member_specs(path: str, schema: dict[str, Any]) -> tuple[FieldSpec, ...]:
@@ -153,7 +153,7 @@ def has_value(value: object) -> bool:
 
 
 def preserve_notation(spec: FieldSpec, old: object, new: object) -> object:
-    """Return `new`, keeping the notation of `old` wherever the two are equivalent."""
+    """Return `new`, reusing the equivalent parts of `old` so that the author's shorthand and whitespace survive."""
     if normalise_value(spec, old) == normalise_value(spec, new):
         return old
     if spec.kind == "rows" and isinstance(old, list) and isinstance(new, list):
@@ -196,14 +196,18 @@ def _preserve_rows_notation(row_spec: FieldSpec, old: list[object], new: list[ob
 
 
 def _preserve_group_notation(spec: FieldSpec, old: dict[str, object], new: dict[str, object]) -> dict[str, object]:
-    """Merge a mapping's members, keeping their old order and notation. Members without a spec are left unchanged."""
+    """Return the mapping `new`, with the key order of `old` and its way of writing values that have not changed.
+
+    Empty values are dropped. Keys that the form does not edit, because `spec` lacks them, keep their old values.
+    """
     fields = {member.name: member for member in spec.fields}
     merged = {}
     for name in dict.fromkeys([*old, *new]):
         old_value = old.get(name)
         new_value = new.get(name)
         value = preserve_notation(fields[name], old_value, new_value) if name in fields else old_value
-        # `all_of: []` means that no approval is needed, so it is not equivalent to a missing key.
+        # `all_of: []` means that no approval is needed. `preserve_notation` treats [] like a missing key and would
+        # ignore a change between the two, so take the new value as it is.
         is_approver_list = name == "all_of"
         if is_approver_list and (old_value == [] or new_value == []):
             value = new_value
@@ -217,21 +221,28 @@ def normalise_value(spec: FieldSpec, value: object) -> object:
     """Return a canonical form of `value`, so that equivalent notations compare equal. Anything empty becomes None."""
     if value is None:
         return None
-    if spec.kind in ("group", "rule"):
-        mapping = spec.expand(value)
-        members = {member.name: normalise_value(member, mapping.get(member.name)) for member in spec.fields}
-        if mapping.get("all_of") == []:
-            members["all_of"] = "nobody"  # “no approval needed” must not compare equal to a missing key
-        return {name: member_value for name, member_value in members.items() if member_value is not None} or None
-    if spec.kind == "named" and isinstance(value, dict):
+    if spec.kind in ("group", "rule"):  # a mapping with fixed keys, such as an approval rule
+        return _normalise_group(spec, value)
+    if spec.kind == "named" and isinstance(value, dict):  # rows keyed by name
         return {name: normalise_value(spec.row_spec, row) for name, row in value.items()} or None
     if spec.kind == "rows" and isinstance(value, list):
         return [normalise_value(spec.row_spec, row) for row in value] or None
-    if isinstance(value, list) and spec.kind != "free":
+    if isinstance(value, list) and spec.kind != "free":  # collapse whitespace, except in free-form YAML
         return [" ".join(str(element).split()) for element in value] or None
     is_default_choice = spec.kind == "choice" and value == spec.default
-    if is_default_choice or value is False:
+    if is_default_choice or value is False:  # equivalent to omitting the field
         return None
-    if spec.kind in ("line", "text", "role", "playbook", "check"):
+    holds_string = spec.kind in ("line", "text", "role", "playbook", "check")
+    if holds_string:
         return str(value).replace("\r\n", "\n").strip() or None
     return None if value in EMPTY_VALUES else value
+
+
+def _normalise_group(spec: FieldSpec, value: object) -> dict[str, object] | None:
+    """Return the non-empty members of a mapping in canonical form, or None if it has none."""
+    mapping = spec.expand(value)
+    members = {member.name: normalise_value(member, mapping.get(member.name)) for member in spec.fields}
+    # In an approval rule, `all_of: []` means "no approval needed". A marker stops it from being dropped as empty.
+    if mapping.get("all_of") == []:
+        members["all_of"] = "nobody"
+    return {name: member_value for name, member_value in members.items() if member_value is not None} or None

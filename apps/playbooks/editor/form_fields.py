@@ -154,7 +154,7 @@ class ListField(forms.CharField):
         return "\n".join(value) if isinstance(value, (list, tuple)) else value
 
     def clean(self, value: object) -> object:
-        """Return a lone placeholder as a string, otherwise the non-blank lines as a list."""
+        """Return the non-blank lines as a list. A lone placeholder such as `{release.flags}` stays a string."""
         lines = [line.strip() for line in super().clean(value).splitlines() if line.strip()]
         is_placeholder = len(lines) == 1 and lines[0].startswith("{") and lines[0].endswith("}")
         return lines[0] if is_placeholder else lines

@@ -112,6 +112,7 @@ class PublicationForm(forms.Form):
         lint_report: LintReport,
         earlier_reasons: Mapping[str, StoredJustification],
     ) -> None:
+        """Ask for a justification of each lint warning that has none in `earlier_reasons`."""
         super().__init__(data)
         self.blocking_errors = lint_report.errors
         self.justified_findings = [
@@ -128,6 +129,7 @@ class PublicationForm(forms.Form):
     def iter_reason_fields(self) -> Iterator[tuple[Finding, forms.BoundField]]:
         """Yield each open finding with the field for its justification."""
         for finding in self.open_findings:
+            # A single finding has no field of its own and uses the declared `reason` field.
             field_name = finding.key if finding.key in self.fields else "reason"
             yield finding, self[field_name]
 

@@ -88,9 +88,12 @@ class ChoicesForm(forms.Form):
     restore = forms.RegexField(DRAFT_KEYS_PATTERN, required=False)
 
     def __init__(self, data: QueryDict) -> None:
-        """Add a field for each submitted `role-<line>` that differs from its initial value."""
+        """Add a field for each section of the imported document whose role the user changed.
+
+        The field `role-12` says how to import the section at line 12. `PRESELECTED` restores the section's default.
+        """
         super().__init__(data)
-        self.role_lines: dict[str, int] = {}
+        self.role_lines: dict[str, int] = {}  # the section's line number, by field name
         for field_name in data:
             match = ROLE_FIELD_RE.fullmatch(field_name)
             if match and data[field_name] != data.get(f"initial-{field_name}"):
@@ -99,11 +102,12 @@ class ChoicesForm(forms.Form):
         self.fields |= {name: forms.ChoiceField(choices=choices) for name in self.role_lines}
 
     def get_changes(self) -> ChoiceChanges:
-        """Return the choices. The form must be valid."""
+        """Return the user's changes to how the document is imported. The form must be valid."""
         values = self.cleaned_data
         roles = {}
-        for name, line in self.role_lines.items():
-            roles[line] = None if values[name] == PRESELECTED else Role(values[name])
+        for field_name, section_line in self.role_lines.items():
+            role = values[field_name]
+            roles[section_line] = None if role == PRESELECTED else Role(role)  # None restores the section's default
         answer_pairs = [pair.split("=") for pair in values["answers"].split(" ") if pair]  # "ID=ANSWER ID=ANSWER"
         return ChoiceChanges(
             roles=roles,

@@ -144,7 +144,7 @@ def get_label(path: str) -> Label:
     for key in (qualified_name, name):
         if key in FIELD_LABELS:
             return Label(*FIELD_LABELS[key])
-    if plain_field := get_plain_fields().get(name):
+    if plain_field := get_plain_fields().get(name):  # simple top-level fields declare their own label
         return Label(plain_field.label, plain_field.hint)
     return Label(name.replace("_", " ").capitalize(), "")
 

@@ -103,8 +103,8 @@ def preview_step(
     """Return a preview of the message that a step sends through the connection with this role."""
     if rejection := reject_unusable(definition, text, subject):
         return rejection
-    # Measured values are not available to steps. As None, they are reported as missing.
-    values = build_sample_values(organisation, definition) | dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)
+    # Steps cannot use live metrics such as `{now.error_rate}`. A value of None makes `substitute` report them missing.
+    values = build_sample_values(organisation, definition) | dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS, None)
     try:
         filled_subject = _to_text(placeholders.substitute(subject, values))
         filled_text = _to_text(placeholders.substitute(text, values))

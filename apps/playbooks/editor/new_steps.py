@@ -62,7 +62,8 @@ def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
     """Yield a group of actions and checks for each connection role that the organisation has connected."""
     connected = list_connections(organisation_id)
     catalogue = get_installed_catalogue()
-    labels_by_role: dict[str, dict[str, str]] = defaultdict(dict)  # each maps step types to their labels
+    # Each role maps step types to labels. A type is "use:<role>.<action>" or, for a check, "ask:<role>.<check>".
+    labels_by_role: dict[str, dict[str, str]] = defaultdict(dict)
     for use, provider_actions in catalogue.actions_by_use:
         role, _, _name = use.partition(".")
         for provider_action in provider_actions:
@@ -81,7 +82,10 @@ def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
 
 
 def _get_example_parameters(kind: str, use: str) -> dict[str, object]:
-    """Return the parameters that a shipped playbook uses for the same action or check, as a starting point."""
+    """Return `{"with": parameters}` from the first built-in playbook step that calls `use`, or {} if there is none.
+
+    `kind` is "use" if `use` names an action, and "check" if it names a check.
+    """
     for shipped_playbook in load_built_in():
         for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:
             # An action has `use` and `with` on the step itself. A check nests them under `check`.

@@ -73,7 +73,10 @@ class DynamicForm(forms.Form):
         return bool(self.add_row or self.remove_row)
 
     def rebase(self) -> None:
-        """Reset the optimistic locking fields to `initial`, so that resubmitting overwrites the current version."""
+        """After an edit conflict, update the bound data so that resubmitting overwrites the current version.
+
+        `initial` holds the current values of the optimistic locking fields.
+        """
         data = self.data.copy() if isinstance(self.data, QueryDict) else QueryDict(mutable=True)
         for name, value in self.initial.items():
             data[name] = "" if value is None else str(value)
@@ -120,7 +123,10 @@ class DynamicForm(forms.Form):
         return LayoutNode(spec, name, control=self[name])
 
     def _build_rule_nodes(self, spec: FieldSpec, rule: dict[str, Any], name: str) -> list[LayoutNode]:
-        """Build an approval rule as a mode and a role list, instead of the mutually exclusive `all_of` and `any_of`."""
+        """Add the form fields of an approval rule, and return their layout nodes.
+
+        The YAML lists roles under either `all_of` or `any_of`. The form has a mode ("who") and one list ("voters").
+        """
         voters = rule.get("any_of") or rule.get("all_of") or []
         self.rule_prefixes.append(name)
         self.fields[f"{name}-who"] = forms.ChoiceField(
@@ -194,7 +200,8 @@ class DynamicForm(forms.Form):
     def _get_rows_value(self, node: LayoutNode, path: str) -> object:
         """Return the values of the filled rows, or None if there are none."""
         filled_rows = [row for row in node.rows if row.is_filled]
-        shorthand_key = node.spec.short  # a row with only this member is written as that member's value
+        # A row with only the shorthand key is written as a bare value: {"text": "Call Ann"} becomes "Call Ann".
+        shorthand_key = node.spec.short
         values: list[object] = []
         for row in filled_rows:
             value = self._get_node_value(row, f"{path}[{len(values)}]")
@@ -221,7 +228,7 @@ class DynamicForm(forms.Form):
             return {"all_of": voters, **options}
         if mode == "nobody":
             return {"all_of": [], **options}
-        return options or None
+        return options or None  # no mode was selected, so the rule names no approvers
 
 
 class SectionForm(DynamicForm):

@@ -30,7 +30,11 @@ class EditorSection:
 
     @property
     def fields(self) -> tuple[str, ...]:
-        """The explicit field names, with the plain fields of this page in place of the marker or else at the end."""
+        """The names of the playbook fields that this section edits, in display order.
+
+        Besides `explicit_fields`, these are the "plain" fields whose own declaration names this section as their page.
+        They are inserted where `explicit_fields` has `PLAIN_FIELDS_MARKER`, or else at the end.
+        """
         plain_names = [name for name, plain_field in get_plain_fields().items() if plain_field.page == self.slug]
         if PLAIN_FIELDS_MARKER not in self.explicit_fields:
             return (*self.explicit_fields, *plain_names)

@@ -103,7 +103,10 @@ def apply_change(
     change: Callable[[str], str],
     position: int | None = None,
 ) -> int:
-    """Apply `change`, save the draft and return the step count. Rejects a stale `expected_digest`."""
+    """Apply `change` to the playbook's YAML, save it as a draft and return the new step count.
+
+    If passed, `expected_digest` must match the current steps, and `position` must be that of an existing step.
+    """
     content, version = drafts.get_editor_content(playbook)
     if expected_digest is not None:
         require_unchanged_steps(content, expected_digest)

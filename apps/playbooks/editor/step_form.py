@@ -87,7 +87,7 @@ class StepForm(DynamicForm, VersionedForm):
         if cleaned_data["on_failure"] != self.step.on_failure:  # avoids writing out an unchanged default
             changes["on_failure"] = cleaned_data["on_failure"]
         changes["gives_up_seconds"] = cleaned_data["gives_up_seconds"]
-        if "replaces" in self.changed_data:
+        if "replaces" in self.changed_data:  # the instructions of the manual step that this one was converted from
             changes["replaces"] = cleaned_data["replaces"] or None
         changes |= self._get_type_changes()
 
@@ -115,7 +115,7 @@ class StepForm(DynamicForm, VersionedForm):
             return {"check": check}
         if isinstance(self.step, HumanStep):
             return {
-                "human": cleaned_data["human"],
+                "human": cleaned_data["human"],  # the instructions
                 "evidence": cleaned_data["evidence"] or None,
                 "restores": cleaned_data["restores"] or None,
             }
@@ -142,22 +142,27 @@ def _iter_type_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, f
         yield from _iter_parameter_fields(check_parameters, step.check.parameters)
         yield "within_seconds", _build_seconds_field("Must pass within (seconds)", step.check.within_seconds)
     elif isinstance(step, CheckStep):  # an HTTP check
-        check = step.check
-        yield "path", _build_line_field("Path (relative to the public URL)", check.path, 2000, required=not check.url)
-        if check.url:
-            yield "url", _build_line_field("Full URL", check.url, 2000, required=False)
-        yield (
-            "status",
-            forms.IntegerField(
-                label="Expected status code", required=False, min_value=100, max_value=599, initial=check.status
-            ),
-        )
-        yield "contains", _build_line_field("Expected response text", check.contains, 10_000, required=False)
-        yield "within_seconds", _build_seconds_field("Must pass within (seconds)", check.within_seconds)
+        yield from _build_http_check_fields(step).items()
     elif isinstance(step, HumanStep):
         yield "human", _build_text_field("Instructions", step.instructions)
         yield "evidence", forms.BooleanField(label="Requires evidence", required=False, initial=step.evidence)
         yield "restores", forms.BooleanField(label="Restores a database", required=False, initial=step.restores)
+
+
+def _build_http_check_fields(step: CheckStep) -> dict[str, forms.Field]:
+    check = step.check
+    fields: dict[str, forms.Field] = {}
+    fields["path"] = _build_line_field(
+        "Path (relative to the public URL)", check.path, max_length=2000, required=not check.url
+    )
+    if check.url:
+        fields["url"] = _build_line_field("Full URL", check.url, max_length=2000, required=False)
+    fields["status"] = forms.IntegerField(
+        label="Expected status code", required=False, min_value=100, max_value=599, initial=check.status
+    )
+    fields["contains"] = _build_line_field("Expected response text", check.contains, max_length=10_000, required=False)
+    fields["within_seconds"] = _build_seconds_field("Must pass within (seconds)", check.within_seconds)
+    return fields
 
 
 def _get_parameters(step: Step) -> Mapping[str, object]:
@@ -171,7 +176,8 @@ def _iter_parameter_fields(
     accepted: Iterable[Parameter], values: Mapping[str, object]
 ) -> Iterator[tuple[str, forms.Field]]:
     """Yield `(name, form field)` for the provider's parameters, then for any others that the step passes."""
-    parameters = {match_name(parameter.name, values): parameter for parameter in accepted}  # as the step spells them
+    # Some parameters have two accepted names. Key each by the name that the step uses.
+    parameters = {match_name(parameter.name, values): parameter for parameter in accepted}
     for name in values:
         if name not in parameters:
             parameters[name] = Parameter(name=name, title=name, required=False)

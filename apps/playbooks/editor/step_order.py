@@ -54,7 +54,7 @@ def insert(content: str, position: int, lines: str) -> str:
     step_lines = lines.split("\n")
     shift = indent - _get_dash_indent(step_lines)
     split.steps.insert(position - 1, [_shift_indent(line, shift) for line in step_lines])
-    split.gaps.insert(position - 1, [])
+    split.gaps.insert(position - 1, [])  # no blank lines before the new step
     return split.to_text()
 
 
@@ -87,7 +87,7 @@ def get_lines(content: str, positions: range) -> str:
 
 
 def get_comments(content: str, positions: range) -> list[str]:
-    """Return the comment lines above these steps, indented like the lines of `render_step`."""
+    """Return the comment lines above the steps at the 1-based `positions`, each indented by two spaces."""
     steps = _split_playbook(content).steps[positions.start - 1 : positions.stop - 1]
     comments = []
     for step_lines in steps:
@@ -112,7 +112,10 @@ def _split_playbook(content: str) -> SplitPlaybook:
 
 
 def _split_block_steps(content: str) -> SplitPlaybook | None:
-    """Split a playbook whose steps are a block-style list. Return None for any other layout."""
+    """Split the YAML into the lines of each step and the lines around them.
+
+    Return None unless the steps are a block-style list, in which each step starts with its own "- " line.
+    """
     ranges = find_field_ranges(content)
     lines = content.split("\n")
     nodes = reader.parse_yaml(content).value["steps"].value  # type: ignore[call-overload,index,union-attr]
@@ -120,10 +123,11 @@ def _split_block_steps(content: str) -> SplitPlaybook | None:
         return None
     steps_range = ranges["steps"]
 
+    # A step starts at its dash, or at the comments directly above the dash.
     dash_indexes: list[int] = []
     for node in nodes:
-        node_index = (node.line or 1) - 1
-        dash_index = _find_dash_line(lines, node_index, steps_range.start)
+        line_index = (node.line or 1) - 1  # `node.line` is 1-based
+        dash_index = _find_dash_line(lines, line_index, steps_range.start)
         if dash_index is None or dash_index in dash_indexes:  # the step has no "- " line of its own
             return None
         dash_indexes.append(dash_index)
