@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
-from typing import Any, NamedTuple
+from typing import Any
 
 from apps.playbooks.definition.placeholders import escape_braces
 from apps.playbooks.documents import people
@@ -15,7 +15,7 @@ from apps.playbooks.documents.categories import BlockCategory, ClassifiedBlock
 from apps.playbooks.documents.decision_rules import parse_row
 from apps.playbooks.documents.facts import parse_fact
 from apps.playbooks.documents.measures import parse_due_fields, parse_trigger
-from apps.playbooks.documents.placeholders import BlankConverter
+from apps.playbooks.documents.placeholders import parse_message
 from apps.playbooks.documents.plain_text import block_to_text, cache_per_block, strip_markdown
 from apps.playbooks.documents.steps import join_markdown
 from apps.playbooks.documents.topics import NEGATION_RE, PROHIBITION_RE, ROLLBACK_RE
@@ -34,10 +34,6 @@ DATA_LOSS_RE = re.compile(r"\b(?:will be|is|are) (?:permanently )?lost\b", re.IG
 NO_LOSS_RE = re.compile(
     r"(?:[^:]{1,30}: )?(?:no|none|nothing|kein\w*|aucune?)\b|.{0,200}(?:\b(?:no data|not (?:be )?lost)\b|\?$)", re.I
 )
-UPDATE_INTERVAL_RE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)(?P<minutes>[0-9]{1,3})( minutes?)", re.I)
-QUOTED_MESSAGE_RE = re.compile(r"(?:([^:\n]{2,80}): *)?[\"“](.+)[\"”]\.?", re.DOTALL)
-FENCED_MESSAGE_RE = re.compile(r"(?:([^`\n]{2,100})\n\s{0,9})?`{3,9}(?:text|txt|markdown|md)?\n(.+)\n`{3,9}", re.DOTALL)
-SUBJECT_RE = re.compile(r"\ASubject: *([^\n]{1,100})\n+")
 AUDIENCE_PATTERNS = (
     ("internal", re.compile(r"internal|\bteam\b", re.IGNORECASE)),
     ("public", re.compile(r"status ?page|external|client|customer|\busers?\b|public|twitter", re.IGNORECASE)),
@@ -73,6 +69,10 @@ class _Entry:
         return self.blocks[0].block
 
     @property
+    def has_code(self) -> bool:
+        return len(self.blocks) > 1
+
+    @property
     def text(self) -> str:
         text, *code = (block_to_text(classified.block) for classified in self.blocks)
         return f"{text.rstrip(':.')}: {'; '.join(code)}" if code else text
@@ -99,6 +99,7 @@ class GuidanceExtractor:
         """Return the playbook fields for `blocks`. Each entry is dispatched to the method `_<category value>`."""
         for entry in self._iter_entries(blocks):
             category = entry.blocks[0].category
+            # Code can be a message, a forbidden command or a checklist item. Other code is kept as background text.
             accepts_code = category in (BlockCategory.MESSAGE, BlockCategory.PROHIBITION, BlockCategory.AFTER)
             if entry.block.kind is BlockKind.CODE and not accepts_code:
                 self._to_background(entry)
@@ -113,41 +114,52 @@ class GuidanceExtractor:
         return {name: value for name, value in self.fields.items() if value}
 
     def _group_blocks(self, blocks: Sequence[ClassifiedBlock]) -> list[_Entry]:
-        """Return an entry for each guidance block with the code that follows it. Background blocks are set aside."""
+        """Group each block that fills a playbook field with the code blocks that follow it.
+
+        Background blocks are stored in `self.background` instead of being returned.
+        """
         headings = {part.block.first_line: part.block for part in blocks if part.block.kind is BlockKind.HEADING}
         entries: list[_Entry] = []
         for classified in blocks:
+            fills_playbook_field = classified.category in CATEGORY_DESCRIPTIONS
+            is_table_header = classified.block.kind is BlockKind.HEAD
             if classified.category is BlockCategory.BACKGROUND:
                 self.background[classified.block.first_line] = classified
-            elif classified.category in CATEGORY_DESCRIPTIONS and classified.block.kind is not BlockKind.HEAD:
+            elif fills_playbook_field and not is_table_header:
                 if entries and _continues(entries[-1].blocks[0], classified):
                     entries[-1].blocks.append(classified)
                     continue
+                # The context is the titles of the enclosing headings, innermost first.
                 _root_line, *heading_lines = classified.heading_path
                 titles = (block_to_text(headings[line]) for line in reversed(heading_lines) if line in headings)
                 entries.append(_Entry([classified], classified.label, context=tuple(titles)))
         return entries
 
     def _iter_entries(self, blocks: Sequence[ClassifiedBlock]) -> Iterator[_Entry]:
-        """Yield the guidance entries. A heading or a lead-in is not yielded, but labels the entries below it."""
+        """Yield the entries to import. Headings and lead-ins such as “Roll back if:” only label the entries below."""
         entries = self._group_blocks(blocks)
-        headings_with_content: set[int] = set()
+        parent_heading_lines: set[int] = set()  # line numbers of the headings that have content below them
         for part in blocks:
-            headings_with_content.update(line for line in part.heading_path if line != part.block.first_line)
+            parent_heading_lines.update(line for line in part.heading_path if line != part.block.first_line)
+
         lead_in: _Entry | None = None
         for entry, following in zip_longest(entries, entries[1:]):
-            if entry.block.first_line in headings_with_content and len(entry.blocks) == 1:
+            if entry.block.first_line in parent_heading_lines and not entry.has_code:
                 self.skipped_lines.add(entry.block.first_line)
             elif following and _introduces(entry, following):
                 lead_in = entry
                 self._lead_in(entry)
             elif lead_in and _are_siblings(lead_in.blocks[0], entry.blocks[0]):
+                # The lead-in becomes the label, and the old label joins the enclosing headings.
                 yield replace(entry, label=lead_in.text.rstrip(":"), context=(entry.label, *entry.context))
             else:
                 yield entry
 
     def _lead_in(self, entry: _Entry) -> None:
-        """Keep a list's lead-in in the background, unless it names the list or only says “Roll back if:”."""
+        """Handle the line that introduces a list, such as “Roll back if:”.
+
+        A mere label is dropped. A line that says more is preserved in the playbook's free-text background.
+        """
         category = entry.blocks[0].category
         if category is BlockCategory.APPROVAL:
             self._approval(entry)
@@ -155,7 +167,8 @@ class GuidanceExtractor:
         names_approvers = False
         if category in (BlockCategory.WHEN, BlockCategory.RULE):
             names_approvers = self._note_approvers(entry)
-        is_label = category in (BlockCategory.MESSAGE, BlockCategory.AFTER) or ROLLBACK_RE.search(entry.text)
+        is_message_or_checklist_title = category in (BlockCategory.MESSAGE, BlockCategory.AFTER)
+        is_label = is_message_or_checklist_title or ROLLBACK_RE.search(entry.text)
         is_short_label = is_label and len(entry.text) <= MAX_LABEL_LENGTH
         if is_short_label and not names_approvers:
             self.line_notes[entry.block.first_line] = "Introduces the list below."
@@ -163,7 +176,10 @@ class GuidanceExtractor:
             self._to_background(entry)
 
     def _summary(self, entry: _Entry) -> None:
-        """Store fact lines in `recovery` and append the remaining lines to the summary."""
+        """Store facts such as “Duration: 5 minutes” in the `recovery` field, and append other lines to the summary.
+
+        An entry that has code, or would make the summary too long, goes to the free-text `background` field instead.
+        """
         recovery = self.fields.setdefault("recovery", {})
         prose_lines = []
         for line in entry.block.text.split("\n"):
@@ -175,8 +191,7 @@ class GuidanceExtractor:
                 prose_lines.append(line)
         prose = strip_markdown("\n".join(prose_lines))
         summary = " ".join(part for part in (self.fields.get("summary"), prose) if part)
-        has_code = len(entry.blocks) > 1
-        if len(summary) > MAX_TEXT_LENGTH or has_code:
+        if len(summary) > MAX_TEXT_LENGTH or entry.has_code:
             self._to_background(entry)
         elif prose_lines:
             self.fields["summary"] = summary
@@ -184,12 +199,15 @@ class GuidanceExtractor:
             self.line_notes[entry.block.first_line] = "Imported as recovery details."
 
     def _when(self, entry: _Entry) -> None:
-        """Add a trigger for each threshold, and the text to `when_to_use` unless it is only a threshold."""
+        """Import a rollback criterion. Each metric threshold in it, such as “error rate > 5%”, becomes a trigger.
+
+        The text also goes to `when_to_use`, unless a single trigger captures all of it.
+        """
         self._note_approvers(entry)
         triggers = _find_triggers(entry.block)
         for trigger in triggers:
             self._add(entry, "triggers", trigger)
-        is_single_statement = len(entry.blocks) == 1 and not _has_nested_list(entry.block)
+        is_single_statement = not entry.has_code and not _has_nested_list(entry.block)
         if len(triggers) == 1 and is_single_statement:
             self.line_notes.setdefault(entry.block.first_line, "Imported as a trigger with a threshold.")
         else:
@@ -206,7 +224,7 @@ class GuidanceExtractor:
 
     def _needed(self, entry: _Entry) -> None:
         """Add a prerequisite or warning as a safeguard, and extract any losses and required approvers from it."""
-        self._required_roles += people.find_required_roles(entry.block, "")
+        self._required_roles += people.find_required_roles(entry.block, "")  # no label: search only the block's text
         for line in entry.block.text.split("\n"):
             if not DATA_LOSS_RE.search(line):
                 continue
@@ -216,26 +234,34 @@ class GuidanceExtractor:
         self._add(entry, "safeguards", entry.text)
 
     def _prohibition(self, entry: _Entry) -> None:
-        """Add a safeguard. A forbidden action that would read as an instruction gets a prefix such as “Never:”."""
+        """Add an entry from a list of forbidden actions to the playbook's safeguards.
+
+        Without its heading, “Drop the table” would read as an instruction, so it becomes “Never: Drop the table”.
+        """
         text = entry.text
-        is_remark = entry.block.kind is BlockKind.TEXT and not entry.block.text.startswith("❌")
+        is_explanatory_paragraph = entry.block.kind is BlockKind.TEXT and not entry.block.text.startswith("❌")
         is_recommendation = entry.block.text.startswith("✅")
         first_clause, _, _ = text.partition(",")
-        is_negated = NEGATION_RE.match(text) or PROHIBITION_RE.search(first_clause[:60])
-        if not (is_remark or is_recommendation or is_negated):
+        opening_words = first_clause[:60]
+        is_negated = NEGATION_RE.match(text) or PROHIBITION_RE.search(opening_words)
+        if not (is_explanatory_paragraph or is_recommendation or is_negated):
             is_label_negated = NEGATION_RE.search(entry.label) or PROHIBITION_RE.search(entry.label)
             prefix = entry.label if is_label_negated else "Not allowed"
             text = f"{prefix}: {text}"
         self._add(entry, "safeguards", text)
 
     def _loss(self, entry: _Entry) -> None:
+        """Add the entry to the playbook's data losses. Text such as “No data is lost” is only kept as background."""
         if NO_LOSS_RE.match(entry.text):
             self._to_background(entry)
         else:
             self._add(entry, "losses", escape_braces(entry.text))
 
     def _after(self, entry: _Entry) -> None:
-        """Add an item to the checklist named by the entry's label, creating the checklist if needed."""
+        """Add an item to the checklist named by the entry's label, creating the checklist if needed.
+
+        An item that exceeds a playbook limit is preserved in the playbook's free-text background.
+        """
         title = entry.label[:MAX_NAME_LENGTH] or "Follow-up"
         text = entry.text
         checklists = self.fields.setdefault("checklists", [])
@@ -245,6 +271,7 @@ class GuidanceExtractor:
             self._to_background(entry)
             return
         if checklist is None:
+            # A checklist applies after the rollback unless its title says otherwise, as in “Pre-rollback checks”.
             phase = CHECKLIST_PHASE_RE.search(title)
             checklist = {"title": title, "when": "after", "items": []}
             if phase:
@@ -253,11 +280,15 @@ class GuidanceExtractor:
         if len(text) > MAX_ITEM_LENGTH:
             text = text[: MAX_ITEM_LENGTH - 1] + "…"
             self._copy_to_background(entry)
+        # The deadline may be in the title or the nearest heading, as in “Within 24 hours”.
         title_and_heading = f"{title} {entry.context[0]}" if entry.context else title
         checklist["items"].append({"text": text} | _find_deadline(entry.block, title_and_heading))
 
     def _contact(self, entry: _Entry) -> None:
-        """Add a contact, or an escalation level if the entry is in the format in which the portal prints those."""
+        """Add the entry as a contact, or as an escalation level if it comes from a playbook that the portal exported.
+
+        The text is also preserved in the playbook's free-text background, unless a contact captures all of it.
+        """
         level = people.parse_printed_level(entry.text) if entry.label == "Escalation policy" else None
         if level:
             self._escalation_levels.append(level)
@@ -265,13 +296,14 @@ class GuidanceExtractor:
         elif contact := people.parse_contact(entry.block, entry.label):
             self._add(entry, "contacts", contact)
             parsed_length = sum(len(value) for value in contact.values())
-            if len(entry.text) - parsed_length > CONTACT_LABEL_ALLOWANCE:  # keep the text that was not parsed
+            unparsed_length = len(entry.text) - parsed_length
+            if unparsed_length > CONTACT_LABEL_ALLOWANCE:  # more than labels such as “Phone:” account for
                 self._copy_to_background(entry)
         else:
             self._to_background(entry)
 
     def _rule(self, entry: _Entry) -> None:
-        """Add a table row's wording to `when_to_use`, and a decision rule if the portal can evaluate the row."""
+        """Add a decision matrix row to `when_to_use` as text, and to `decisions` if it parses as a rule."""
         row = parse_row(entry.block, self.severity_from_zero, self.draft_names)
         line = entry.block.first_line
         if row.draft_name and row.draft_name != self.name:  # the row belongs to another draft
@@ -280,23 +312,26 @@ class GuidanceExtractor:
         self._note_approvers(entry)
         if row.rule:
             self._add(entry, "decisions", row.rule)
-        else:
+        else:  # tell the author that only the text was imported
             self.line_notes[line] = CATEGORY_DESCRIPTIONS[BlockCategory.WHEN]
         if row.problem:
             self.open_decisions[line] = f"{row.problem} The row is kept under “When to use” and does not affect advice."
         self._add(entry, "when_to_use", entry.text)
 
     def _message(self, entry: _Entry) -> None:
-        """Add a message template. A list item that is not quoted is a task, such as “Send a summary”."""
-        message = _parse_message(entry.block)
-        all_inputs = message.inputs | self.fields.get("inputs", {})
-        if not message.fields and entry.block.kind is BlockKind.ITEM:
+        """Add a quoted or fenced message to the playbook's message templates, and declare the inputs that it uses."""
+        message = parse_message(entry.block)
+        is_message = bool(message.fields)
+        if not is_message and entry.block.kind is BlockKind.ITEM:
+            # An unquoted list item, such as “Send a summary”, is a task for the follow-up (“after”) checklist.
             self.line_notes[entry.block.first_line] = CATEGORY_DESCRIPTIONS[BlockCategory.AFTER]
             self._after(entry)
             return
-        if not message.fields or len(all_inputs) > MAX_MESSAGE_INPUTS:
+        all_inputs = message.inputs | self.fields.get("inputs", {})
+        if not is_message or len(all_inputs) > MAX_MESSAGE_INPUTS:
             self._to_background(entry)
             return
+
         audience = _detect_audience((message.name, entry.label, *entry.context))
         title = re.sub(r"(?i) templates?$", "", message.name or entry.label)
         name = title[: MAX_NAME_LENGTH - 10] or "Message"  # leaves room for a number
@@ -315,15 +350,20 @@ class GuidanceExtractor:
         return bool(roles)
 
     def _parse_approval_entries(self, entries: Sequence[_Entry]) -> dict[str, Any]:
-        """Return the approval rule that the entries state. Text that it does not capture goes to the background."""
+        """Return the approval rule that the entries state, and flag it for the author's review if it is uncertain.
+
+        Text that the rule may not capture is preserved in the playbook's free-text background.
+        """
         rule, review_prompt = people.parse_approvals([(entry.block, entry.label) for entry in entries])
         for entry in entries:
-            has_extra_content = len(entry.blocks) > 1 or not people.names_only_approvers(entry.block)
+            has_extra_content = entry.has_code or not people.names_only_approvers(entry.block)
             if not rule:
-                self._to_background(entry)
+                self._to_background(entry)  # reported as background
             elif review_prompt or has_extra_content:
-                self._copy_to_background(entry)
+                self._copy_to_background(entry)  # still reported as approvers
+
         first_line = entries[0].block.first_line
+        # `_add_approvals` flags any of these roles that the final rule omits.
         self._mentioned_roles |= dict.fromkeys(_list_approvers(rule), first_line)
         if review_prompt:
             self.open_decisions[first_line] = review_prompt
@@ -332,9 +372,10 @@ class GuidanceExtractor:
         return rule
 
     def _add_approvals(self) -> None:
-        """Derive the approval rule, and ask about any approver whom the document names but the rule lacks."""
+        """Set the playbook's approval rule, and flag for review any approver that the document names but it omits."""
         rule = self._parse_approval_entries(self._approval_entries) if self._approval_entries else {}
-        if self._required_roles:  # the procedure's own requirement applies at every severity
+        if self._required_roles:
+            # A prerequisite demands these roles at every severity, so one `all_of` list replaces the parsed rule.
             roles = [*rule.get("all_of", ()), *self._required_roles]
             rule = {"all_of": list(dict.fromkeys(roles))}
         self.fields["approvals"] = rule
@@ -344,7 +385,10 @@ class GuidanceExtractor:
                 self.open_decisions[line] = f"The document asks for approval by {role}. The draft does not require it."
 
     def _add(self, entry: _Entry, field_name: str, value: str | dict[str, Any]) -> None:
-        """Append a new value to a list field. If it exceeds a limit, add the entry to the background instead."""
+        """Append `value` to a list field of the playbook, unless it is a duplicate.
+
+        If it is empty or exceeds a limit, preserve its source `entry` in the playbook's free-text background instead.
+        """
         values = self.fields.setdefault(field_name, [])
         if not value or len(values) >= MAX_ENTRIES or len(str(value)) > MAX_TEXT_LENGTH:
             self._to_background(entry)
@@ -359,7 +403,7 @@ class GuidanceExtractor:
         self.background |= {classified.block.first_line: classified for classified in entry.blocks}
 
     def _add_background(self) -> None:
-        """Assemble the background, with each passage under its heading. Report the blocks that exceed its limit."""
+        """Join the blocks in `self.background` into the playbook's free-text `background` field, up to its limit."""
         content = (part for part in self.background.values() if part.block.kind is not BlockKind.HEADING)
         used_headings = {line for classified in content for line in classified.heading_path}
         passages: list[Block] = []
@@ -375,8 +419,11 @@ class GuidanceExtractor:
                 passages.append(block)
                 continue
             omitted_lines.append(line)
-            if classified.category is BlockCategory.BACKGROUND or line in self.line_notes:
+            # A block that was also imported into another field is not lost, so it is not reported as omitted.
+            is_background_only = classified.category is BlockCategory.BACKGROUND or line in self.line_notes
+            if is_background_only:
                 self.line_notes[line] = OMITTED_NOTE
+
         parts = [join_markdown(passages)]
         if omitted_lines:
             parts.append(f"The background continues in the source document at line {omitted_lines[0]}.")
@@ -411,14 +458,14 @@ def _continues(first: ClassifiedBlock, candidate: ClassifiedBlock) -> bool:
     if candidate.block.kind is not BlockKind.CODE or not _are_siblings(first, candidate):
         return False
     if first.block.kind is BlockKind.HEADING:
-        return first.category is BlockCategory.AFTER  # a heading can be a checklist item
+        return first.category is BlockCategory.AFTER  # only a heading that is a checklist item owns its code
     is_prose = first.block.kind in (BlockKind.TEXT, BlockKind.ITEM)
     return is_prose and first.category is not BlockCategory.MESSAGE  # a fenced message is an entry of its own
 
 
 def _introduces(entry: _Entry, following: _Entry) -> bool:
     """Return True if the entry is a lead-in, such as “Roll back if:”, to the list, table or message that follows."""
-    if entry.block.kind is not BlockKind.TEXT or len(entry.blocks) > 1:
+    if entry.block.kind is not BlockKind.TEXT or entry.has_code:
         return False
     ends_with_colon = entry.block.text.rstrip("*_").endswith(":")
     is_bold_label = re.fullmatch(r"\*\*[^*]{1,100}\*\*", entry.block.text)
@@ -447,30 +494,3 @@ def _find_triggers(block: Block) -> list[dict[str, Any]]:
 @cache_per_block
 def _find_deadline(block: Block, title: str) -> dict[str, int]:
     return parse_due_fields(block_to_text(block), title)
-
-
-class _ParsedMessage(NamedTuple):
-    """A message's own name, its playbook fields, its inputs and the update interval that it promises."""
-
-    name: str
-    fields: dict[str, Any]
-    inputs: dict[str, Any]
-    cadence_minutes: int
-
-
-@cache_per_block
-def _parse_message(block: Block) -> _ParsedMessage:
-    """Parse a quoted or fenced message. The result for any other block is empty."""
-    match = FENCED_MESSAGE_RE.fullmatch(block.text) or QUOTED_MESSAGE_RE.fullmatch(block_to_text(block))
-    name, body = match.groups(default="") if match else ("", "")
-    if not body or len(body) > MAX_TEXT_LENGTH:
-        return _ParsedMessage(name="", fields={}, inputs={}, cadence_minutes=0)
-    blanks = BlankConverter()
-    fields = {"text": blanks.to_template(SUBJECT_RE.sub("", body))}
-    interval = UPDATE_INTERVAL_RE.search(body)
-    cadence_minutes = int(interval["minutes"]) if interval else 0
-    if cadence_minutes:  # replace the number in “next update in 15 minutes” with a placeholder
-        fields["text"] = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", fields["text"])
-    if subject := SUBJECT_RE.match(body):
-        fields["subject"] = blanks.to_template(subject[1])
-    return _ParsedMessage(strip_markdown(name).rstrip(":"), fields, blanks.inputs, cadence_minutes)

@@ -112,12 +112,16 @@ def read_outline(source: DocumentSource, choices: Choices) -> Outline | None:
 
 
 def _import_complete_playbook(source: DocumentSource) -> ImportResult | None:
-    """Import playbook YAML or a printed playbook as a single draft with key 0. Return None for any other document."""
+    """Import playbook YAML, or a Markdown export that embeds it. Return None for any other document.
+
+    The result holds a single playbook, under the key 0.
+    """
     if not is_complete_playbook(source.lines):
         return None
     report = LineReport(source.lines)
-    # Flag the lines that redaction would change. A complete playbook is imported without redaction.
-    secret_lines = find_redacted_lines(redact_secrets(source.lines)) - find_redacted_lines(source.lines)
+    # The YAML is imported unchanged, so redaction runs only to find the secrets to warn about.
+    already_redacted_lines = find_redacted_lines(source.lines)
+    secret_lines = find_redacted_lines(redact_secrets(source.lines)) - already_redacted_lines
     report.mark_needs_decision(CREDENTIAL_IN_YAML_MESSAGE, *secret_lines)
     if yaml_playbook := parse_yaml_playbook(source.lines, report):
         return ImportResult(source, {0: yaml_playbook}, report.finalise())
@@ -128,7 +132,10 @@ def _import_complete_playbook(source: DocumentSource) -> ImportResult | None:
 
 
 def _read_outline(source: DocumentSource, choices: Choices) -> Outline:
-    """Redact and parse the document, assign a role to each section, and select its drafts."""
+    """Redact and parse the document, give each section a role (steps, contacts, etc.), and find its draft playbooks.
+
+    `choices` holds the author's overrides of the importer's guesses, keyed by line number.
+    """
     lines = redact_secrets(source.lines)
     document = preprocess_document(lines)
     for line_number in find_origin_lines(source.lines):
@@ -137,11 +144,12 @@ def _read_outline(source: DocumentSource, choices: Choices) -> Outline:
     root = build_section_tree(parse_blocks(document.lines), document.details_ends)
     title = next((section.title for section in root.walk() if section.heading), "")
 
-    # Earlier versions stored a section's role only as a correction to its heading.
+    # Earlier versions saved a role override in `corrections`, as a category for the section's heading line.
     legacy_roles = {
         line: ROLES_BY_CATEGORY[name] for line, name in choices.corrections.items() if name in ROLES_BY_CATEGORY
     }
     choices = replace(choices, roles={**legacy_roles, **choices.roles})
+
     role_questions = assign_roles(root, choices)
     selector = DraftSelector(root, choices, questions=role_questions)
     drafts = selector.select(title)
@@ -187,16 +195,19 @@ class _PlaybookBuilder:
         fields["steps"] = list(chain.from_iterable(playbook_steps.values()))
 
         if HOTFIX_RE.search(draft.name) and not ROLLBACK_RE.search(draft.name):
-            fields["kind"] = "forward"
+            fields["kind"] = "forward"  # a fix-forward playbook, not a rollback
         if self.service:
-            fields["fits"] = {"services": [self.service]}
+            fields["fits"] = {"services": [self.service]}  # restricts the playbook to this service
         elif fields.get("decisions"):
-            del fields["decisions"]  # without a service, they would change the advice for every service
+            # Decision rules recommend whether to roll back, and would apply to every service. Drop and flag them.
+            del fields["decisions"]
             for part in guidance_blocks:
                 if part.category is BlockCategory.RULE:
                     extractor.open_decisions.setdefault(part.block.first_line, NO_SERVICE_MESSAGE)
-        if any("losses" in step for step in fields["steps"]):
-            fields["recovery"] = {"reach": "data", "data_loss": "possible"} | fields.get("recovery", {})
+        can_lose_data = any("losses" in step for step in fields["steps"])
+        if can_lose_data:
+            recovery_defaults = {"reach": "data", "data_loss": "possible"}
+            fields["recovery"] = recovery_defaults | fields.get("recovery", {})
 
         definition, omissions = build_valid_definition({name: value for name, value in fields.items() if value})
         self.omissions += (f"{definition.name}: {omission}" for omission in omissions)
@@ -209,18 +220,21 @@ class _PlaybookBuilder:
     def _report_steps(self, playbook_steps: Mapping[DraftStep, Sequence[dict[str, Any]]]) -> None:
         """Report the lines of each document step, with the position of the first playbook step that it became."""
         position = 1
-        for step, parts in playbook_steps.items():
+        for step, generated_steps in playbook_steps.items():
             lines = [line for classified in step.blocks for line in classified.block.lines]
-            if step.accepted_offer:
+            if step.accepted_offer:  # the author accepted an automated action in place of the step's commands
                 self.report.mark_understood(f"Step {position}: automated ({step.accepted_offer.key}).", *lines)
-            elif not parts:
+            elif not generated_steps:
                 self.report.mark_understood("Covered by the automated step next to it.", *lines)
             else:
                 self.report.mark_manual(f"Step {position}: manual.", *lines)
-            position += len(parts)
+            position += len(generated_steps)
 
     def _make_unique_slug(self, draft: Draft) -> str:
-        """Reserve and return a slug. A document with one draft keeps the slug that the portal printed in it."""
+        """Reserve and return a slug for the draft.
+
+        A document exported by the portal has its slug in the footer, which is reused if there is only one draft.
+        """
         printed_slug = find_printed_slug(self.outline.source.lines) if len(self.outline.drafts) == 1 else None
         slug = printed_slug or make_slug(draft.name)
         if slug in self.slugs:
@@ -238,13 +252,13 @@ class _PlaybookBuilder:
         return fields | {"tags": [slug for slug in tag_slugs if slug != DEFAULT_SLUG]}
 
     def _report_guidance(self, blocks: Sequence[ClassifiedBlock], extractor: GuidanceExtractor) -> None:
-        """Record in the line report what became of each guidance block."""
+        """Record in the line report how each block of guidance (any content other than steps) was imported."""
         for classified in blocks:
             line = classified.block.first_line
             lines = classified.block.lines
             if line in extractor.skipped_lines:
                 continue
-            if line in extractor.open_decisions:
+            if line in extractor.open_decisions:  # a problem that the author must resolve
                 self.report.mark_needs_decision(extractor.open_decisions[line], *lines)
             elif classified.category is BlockCategory.BACKGROUND:
                 self.report.mark_kept(extractor.line_notes.get(line, "Imported as background."), *lines)
@@ -253,11 +267,9 @@ class _PlaybookBuilder:
                 self.report.mark_understood(extractor.line_notes.get(line, description), *lines)
 
     def report_remaining_lines(self) -> None:
-        """Report the lines that no draft used, and those that were redacted or skipped before parsing.
-
-        `mark_kept` means kept in the source document. It has no effect on a line that already has an outcome.
-        """
+        """Report the lines that no draft used, and those that were redacted or skipped before parsing."""
         self.report.draft = ""  # these outcomes belong to no particular draft
+        # `mark_kept` (kept only in the source document) ignores lines that are already reported, so try every block.
         for entry in self.outline.entries:
             for classified in entry.blocks:
                 is_heading = classified.category is BlockCategory.HEADING or classified.block.kind is BlockKind.HEADING

@@ -91,7 +91,7 @@ def _find_command_effects(command: str) -> frozenset[Effect]:
     """Return what one command rolls back: data, the source code, the deployment, or nothing."""
     if is_read_only(command):
         return frozenset()
-    markdown = f"````sh\n{command}\n````"
+    markdown = f"````sh\n{command}\n````"  # `assess` and `has_rollback_command` expect Markdown
     assessment = assess(markdown)
     if assessment.rolls_back and assessment.loses_data:
         return frozenset({Effect.DATA})
@@ -99,7 +99,8 @@ def _find_command_effects(command: str) -> frozenset[Effect]:
         return frozenset({Effect.SOURCE})
     if not assessment.rolls_back and not has_rollback_command(markdown):
         return frozenset()
-    # `kubectl rollout undo` is a complete rollback. `docker compose up` only deploys, so it may follow a `git revert`.
+    # A command that names a rollback, such as `kubectl rollout undo`, restores the old code and deploys it.
+    # Others, such as `docker compose up`, only deploy whatever code is checked out.
     if ROLLBACK_RE.search(command):
         return frozenset({Effect.SOURCE, Effect.DEPLOYMENT})
     return frozenset({Effect.DEPLOYMENT})

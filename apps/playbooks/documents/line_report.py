@@ -41,7 +41,10 @@ class LineReport:
         self.draft = ""
 
     def record(self, outcome: LineOutcome, text: str, *line_numbers: int) -> None:
-        """Record an outcome for these lines. A line keeps its first outcome, unless a first `DECISION` overrides it."""
+        """Record how these lines were imported into the current draft, with `text` as the explanation.
+
+        The first outcome of a line wins, except that `DECISION` (needs the author's review) replaces any other kind.
+        """
         for line in line_numbers:
             if line == 0:  # the root section has no line of its own
                 continue
@@ -56,6 +59,7 @@ class LineReport:
             if is_first_decision:
                 self.entries[line] = entry
             elif is_used_by_other_draft:
+                # Step numbers differ between drafts, so “Step 3” becomes “Shared step”, attributed to no single draft.
                 shared_text = STEP_LABEL_RE.sub("Shared step", existing.text)
                 self.entries[line] = replace(existing, text=shared_text, draft="")
 

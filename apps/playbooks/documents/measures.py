@@ -106,7 +106,8 @@ def parse_due_fields(text: str, title: str) -> dict[str, int]:
 def parse_severity(text: str, *, from_zero: bool = False, is_cell: bool = False) -> str:
     """Return the severity named in `text` (P0 is the highest), or an empty string.
 
-    “SEV1” is the highest unless `from_zero` is set. Words such as “high” count only in a table cell.
+    “SEV1” maps to P0, or to P1 if the document's scale starts at SEV0 (`from_zero`). Words such as “high” count only
+    if `text` is a table cell (`is_cell`).
     """
     if match := SEVERITY_RE.search(text):
         p_number, sev_number = match.groups()
@@ -125,7 +126,10 @@ def parse_severity(text: str, *, from_zero: bool = False, is_cell: bool = False)
 
 
 def parse_trigger(text: str) -> dict[str, object]:
-    """Return the metric trigger (signal, threshold and window) in a sentence, or an empty dict."""
+    """Parse a sentence such as “error rate above 5% for 10 minutes” into the fields of a trigger.
+
+    Return an empty dict unless it names a supported metric (a signal) and exactly one threshold.
+    """
     # Remove durations first, so that “for more than 5 minutes” is not read as a threshold.
     without_durations = SUSTAINED_RE.sub(" ", WINDOW_RE.sub(" ", text))
     thresholds = list(THRESHOLD_RE.finditer(without_durations))
@@ -135,16 +139,17 @@ def parse_trigger(text: str) -> dict[str, object]:
         return {}
 
     signal, signal_unit = signals[0]
-    amount_text, unit_text = thresholds[0].group(1, 2)
-    amount = parse_number(amount_text)
-    unit = (unit_text or "").lower()
-    # A percentage of a latency can only be an increase over its usual value.
-    percent_means_increase = signal_unit == TIME or RELATIVE_RE.search(text)
+    [threshold_match] = thresholds
+    amount = parse_number(threshold_match[1])
+    written_unit = (threshold_match[2] or "").lower()
+    # Latency is not measured in percent, so “p95 above 50%” must mean 50% above its usual value.
+    is_latency = signal_unit == TIME
+    percent_means_increase = is_latency or RELATIVE_RE.search(text)
     threshold: dict[str, object]
-    if unit == "%" and percent_means_increase:
+    if written_unit == "%" and percent_means_increase:
         threshold = {"above_usual_percent": round_amount(amount)}
     else:
-        threshold = _convert_threshold(amount, unit, signal_unit)
+        threshold = _convert_threshold(amount, written_unit, signal_unit)
     if not threshold:
         return {}
 
@@ -165,7 +170,7 @@ def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, 
     if is_seconds:
         amount *= 1000
     if is_seconds or unit.startswith("milli"):
-        unit = TIME  # time signals are in milliseconds
+        unit = TIME  # "ms", the unit of every time signal
     return {"above": round_amount(amount)} if unit == signal_unit else {}
 
 

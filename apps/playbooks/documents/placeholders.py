@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from typing import Any, NamedTuple
 
 from apps.playbooks.definition.placeholders import PLACEHOLDER_LABELS, escape_braces
+from apps.playbooks.documents.blocks import Block
+from apps.playbooks.documents.plain_text import block_to_text, cache_per_block, strip_markdown
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
 
 MAX_INSTRUCTION_INPUTS = 6  # further blanks stay literal, so that the proposal form stays short
+UPDATE_INTERVAL_RE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)(?P<minutes>[0-9]{1,3})( minutes?)", re.I)
+QUOTED_MESSAGE_RE = re.compile(r"(?:([^:\n]{2,80}): *)?[\"“](.+)[\"”]\.?", re.DOTALL)
+FENCED_MESSAGE_RE = re.compile(r"(?:([^`\n]{2,100})\n\s{0,9})?`{3,9}(?:text|txt|markdown|md)?\n(.+)\n`{3,9}", re.DOTALL)
+SUBJECT_RE = re.compile(r"\ASubject: *([^\n]{1,100})\n+")
 BLANK_RE = re.compile(
     r"<([A-Za-z][\w /%,.'?()-]{0,90})>|\[([A-Za-z][\w /%-]{0,60})\](?!\()|(?<![$%{])\{([A-Za-z][\w-]{0,60})\}"
     r"|\b(vX\.Y\.Z)\b"
@@ -79,12 +86,12 @@ class BlankConverter:
     def convert_instructions(self, markdown: str) -> str:
         """Return the instructions of a manual step as a template.
 
-        A `<BLANK>` becomes a release placeholder if that is the value its command needs. Otherwise it becomes an
-        optional input that defaults to the blank itself, or stays literal.
+        A fill-in blank such as `<last-good-commit>` becomes a placeholder such as `{target.commit}`. Any other blank
+        becomes an optional input, which is added to `self.inputs`, or is left as it is.
         """
         inputs = dict(self.inputs)  # a copy, in case the conversion is abandoned
         closed_tags = set(re.findall(r"</([\w-]{1,40})>", markdown))
-        is_gitops = bool(GITOPS_RE.search(markdown))
+        is_gitops = bool(GITOPS_RE.search(markdown))  # if so, its commits are not in the service's repository
 
         def convert(blank: re.Match[str]) -> str:
             if not blank["label"]:  # a link or code that the pattern matches only to skip it
@@ -103,11 +110,11 @@ class BlankConverter:
         return template
 
     def _convert_message_blank(self, blank: re.Match[str]) -> str:
-        """Return the placeholder for a blank. An unrecognised blank is declared as a new input."""
+        """Convert a fill-in blank such as `[ETA]` to a built-in placeholder, or else declare an input for it."""
         label = next(group for group in blank.groups() if group)  # there is one group for each bracket style
         text_before = _get_text_before(blank)
         text_after = _get_text_after(blank)
-        if label.lower() == "time" and text_before.rstrip().lower().endswith(" at"):
+        if label.lower() == "time" and text_before.rstrip().lower().endswith(" at"):  # as in “resolved at [time]”
             return "{time.now}"
         for pattern, placeholder in PLACEHOLDER_PATTERNS:
             if re.fullmatch(pattern, label, re.IGNORECASE):
@@ -123,28 +130,35 @@ class BlankConverter:
         title = _derive_input_title(label, text_before, text_after)
         name = _derive_input_name(title)
         spec: dict[str, object] = {"title": _capitalise_first(title)}
-        if TIME_LABEL_RE.search(title) and not VARIABLE_LABEL_RE.fullmatch(label):
+        is_bare_variable = VARIABLE_LABEL_RE.fullmatch(label)  # such as the number in “Downtime: [X] minutes”
+        if TIME_LABEL_RE.search(title) and not is_bare_variable:
             spec["kind"] = "time"
         self.inputs.setdefault(name, spec)
         return f"{{inputs.{name}}}"
 
 
 def _convert_instruction_blank(blank: re.Match[str], inputs: dict[str, dict[str, object]], *, is_gitops: bool) -> str:
-    """Return a release placeholder or an input for a `<blank>`, or else its own text. New inputs go into `inputs`."""
+    """Convert a `<blank>` to a release placeholder such as `{target.commit}`, or else to `{inputs.<name>}`.
+
+    New inputs are added to `inputs`. A blank that cannot be converted is returned unchanged.
+    """
     title = WORD_SEPARATOR_RE.sub(" ", blank["label"])  # keeps the author's capitals, as in “ECR URL”
     label = CAMEL_CASE_BOUNDARY_RE.sub(" ", title).strip().lower()
     placeholder = _find_release_placeholder(label, blank)
+    # GitOps commands take commits of the configuration repository, not of the service.
     is_in_other_repository = is_gitops and placeholder.endswith(".commit")
     if placeholder and not is_in_other_repository:
         return f"{{{placeholder}}}"
 
     name = label.replace(" ", "_")
-    if LITERAL_LABEL_RE.fullmatch(label) or not INPUT_NAME_RE.fullmatch(name):
+    is_secret_or_generic = LITERAL_LABEL_RE.fullmatch(label)
+    if is_secret_or_generic or not INPUT_NAME_RE.fullmatch(name):
         return blank.group()
-    # Inputs from instructions have a default, unlike those of messages and actions, which cannot be reused here.
+    # Only inputs created by this function have a default. The others belong to messages or actions and are not reused.
     instruction_inputs = [input_name for input_name, spec in inputs.items() if "default" in spec]
     if name not in instruction_inputs:
-        if name in inputs or len(instruction_inputs) >= MAX_INSTRUCTION_INPUTS:
+        is_name_taken = name in inputs
+        if is_name_taken or len(instruction_inputs) >= MAX_INSTRUCTION_INPUTS:
             return blank.group()
         inputs[name] = {"title": _capitalise_first(title), "default": blank.group()}
     return f"{{inputs.{name}}}"
@@ -192,6 +206,7 @@ def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
 
     `target.*` is the good release to return to, and `release.*` is the bad one that is being rolled back.
     """
+    # A playbook exported by the portal uses fixed labels.
     for name, printed_label in PLACEHOLDER_LABELS.items():
         if label == printed_label and name.startswith(("target.", "release.")):
             return name
@@ -203,13 +218,13 @@ def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
     is_bad = any(word in BAD_WORDS for word in words)
     is_contradictory = is_good and is_bad
     unknown_words = words - GOOD_WORDS - BAD_WORDS - NEUTRAL_WORDS
-    is_part_of_word = text_before.endswith(("v", "-", "_"))
+    is_part_of_word = text_before.endswith(("v", "-", "_"))  # as in `v<version>` or `app-<commit>`
     if unknown_words or is_contradictory or is_part_of_word:
         return ""
 
     if REFERENCE_COMMAND_RE.search(text_before):  # the command takes a deployment ID
-        is_partial_traffic = re.match(r"=(?!100\b)", text_after)
-        has_suffix = re.match(r"[-.\w]", text_after)
+        is_partial_traffic = re.match(r"=(?!100\b)", text_after)  # as in `--to-revisions <revision>=10`
+        has_suffix = re.match(r"[-.\w]", text_after)  # as in `<deployment>.vercel.app`
         return "" if is_bad or is_partial_traffic or has_suffix else "target.reference"
 
     if not any(word in COMMIT_WORDS for word in words):
@@ -220,14 +235,50 @@ def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
         return _find_revert_placeholder(text_after, is_good=is_good)
     if is_bad:
         return "release.commit"
+    # A rollback checks out the good commit, but `<commit>~1` checks out a different commit from the one named.
     selects_ancestor = text_after.startswith(("^", "~"))
     is_checked_out = subcommand in ("checkout", "reset") and not selects_ancestor
     return "target.commit" if is_good or is_checked_out else ""
 
 
 def _find_revert_placeholder(after: str, *, is_good: bool) -> str:
-    """Return the placeholder for the commit in `git revert <commit>`, or "" if unsure. `after` follows the commit."""
-    if is_good:  # a good commit can only start a range, as in `<good>..HEAD`
+    """Return the placeholder for the blank in `git revert <commit>`, or "" if unsure.
+
+    `after` is the text that follows the blank. `is_good` means that the blank names the last working commit
+    (`target.commit`) rather than the faulty one (`release.commit`).
+    """
+    if is_good:  # a working commit is never reverted itself, but can start a range, as in `<good>..HEAD`
         return "target.commit" if after.startswith("..") else ""
     has_revision_suffix = re.match(r"[.^~]\S", after)  # such as `~1` or `..HEAD`
     return "" if has_revision_suffix else "release.commit"
+
+
+class ParsedMessage(NamedTuple):
+    """A message's own name, its playbook fields, its inputs and the update interval that it promises."""
+
+    name: str
+    fields: dict[str, Any]
+    inputs: dict[str, Any]
+    cadence_minutes: int
+
+
+@cache_per_block
+def parse_message(block: Block) -> ParsedMessage:
+    """Convert a quoted or fenced message to a template, with an input for each fill-in blank such as `[ETA]`.
+
+    The result is empty for any other block, and for a message that is too long.
+    """
+    match = FENCED_MESSAGE_RE.fullmatch(block.text) or QUOTED_MESSAGE_RE.fullmatch(block_to_text(block))
+    name, body = match.groups(default="") if match else ("", "")
+    if not body or len(body) > MAX_TEXT_LENGTH:
+        return ParsedMessage(name="", fields={}, inputs={}, cadence_minutes=0)
+    blanks = BlankConverter()
+    fields = {"text": blanks.to_template(SUBJECT_RE.sub("", body))}
+    interval = UPDATE_INTERVAL_RE.search(body)
+    cadence_minutes = int(interval["minutes"]) if interval else 0
+    if cadence_minutes:
+        # In “next update in 15 minutes”, replace the number and keep the words before (\1) and after (\3) it.
+        fields["text"] = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", fields["text"])
+    if subject := SUBJECT_RE.match(body):
+        fields["subject"] = blanks.to_template(subject[1])
+    return ParsedMessage(strip_markdown(name).rstrip(":"), fields, blanks.inputs, cadence_minutes)

@@ -21,7 +21,10 @@ THRESHOLD_HEADER_RE = re.compile(r"\W*(?:threshold|limit|value)s?\W*", re.IGNORE
 
 
 def cache_per_block(function: Callable[[Block, *Arguments], Result]) -> Callable[[Block, *Arguments], Result]:
-    """Cache a pure function for as long as its first argument, a block, exists. Drafts share most of their blocks."""
+    """Memoise a pure function whose first argument is a block. Results are freed when the block is garbage-collected.
+
+    The drafts of one document share most of their blocks, so the same calls recur.
+    """
     cache: WeakKeyDictionary[Block, dict[tuple[*Arguments], Result]] = WeakKeyDictionary()
 
     @wraps(function)

@@ -149,6 +149,7 @@ class _WrapperTagStripper:
     in_tag = False
 
     def __call__(self, line_number: int, line: str) -> _Line:
+        """Blank the lines of XML tags that wrap the Markdown, such as `<doc>` and `<content>`."""
         if not (self.in_tag or WRAPPER_TAG_RE.match(line)):
             return _Line(line)
         self.in_tag = ">" not in line  # the tag continues on the next line
@@ -209,7 +210,7 @@ class _HtmlConverter:
         elif name == "li":
             is_ordered = self.open_lists and self.open_lists[-1] == "ol"
             return "1. " if is_ordered else "- "
-        elif name == "summary":
+        elif name == "summary":  # becomes a heading whose section ends at `</details>`
             self.summary_lines.append(line_number)
             return "###### "
         elif re.fullmatch(r"h[1-6]", name):

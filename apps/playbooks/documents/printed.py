@@ -85,14 +85,18 @@ def find_origin_lines(lines: tuple[str, ...]) -> range:
 
 
 def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, report: LineReport) -> tuple[str, ...]:
-    """Record whether each line still matches the embedded playbook, and return a message per missing step."""
-    # Print the playbook again, with the document's own footer and connections, to compare the two.
+    """Flag the lines of an exported playbook that were edited by hand, and return a message per deleted step.
+
+    `definition` comes from the document's embedded YAML, and `text` is `lines` joined.
+    """
+    # Render the export again for comparison. The YAML lacks the footer's origin note and the provider connections,
+    # so both are read from the document.
     origin_text = ""
     footer_line = None
     if footer := ORIGIN_RE.search(text):
         printed_slug, origin_text = footer.groups(default="")
         if printed_slug == definition.slug:
-            footer_line = footer.group()  # accepted as it is, because earlier versions worded it differently
+            footer_line = footer.group()  # never flagged, because earlier versions worded the footer differently
     connections_block = CONNECTIONS_RE.search(text)
     connections = load_connections(connections_block[1]) if connections_block else []
     expected = to_markdown(definition, origin=origin_text, connections=connections)

@@ -33,6 +33,7 @@ class ProcedureIndex:
     """The procedures of a document, in document order, and the sections that belong to each."""
 
     def __init__(self, root: Section) -> None:
+        """Find the procedures under `root`, in document order. Each variant of a procedure counts separately."""
         self.procedures: list[Procedure] = []
         for section in root.walk():
             if _stands_alone(section):
@@ -51,7 +52,7 @@ class ProcedureIndex:
         Steps belong only to their own procedure. Other content is shared by all procedures under the nearest enclosing
         section that has a procedure.
         """
-        # Climb from nested steps to the section that starts their procedure, which is called its head.
+        # If the section holds steps, climb to the section that starts their procedure (one of `self.heads`).
         owner = section
         while owner.parent and owner not in self.heads:
             if owner.role not in (Role.STEPS, Role.ALTERNATIVE):
@@ -59,6 +60,8 @@ class ProcedureIndex:
             owner = owner.parent
         if owner in self.heads:
             return owner in procedure.heads
+
+        # The content is shared. `path` runs from the root to a section, and `containers` are or enclose a procedure.
         for ancestor in reversed(owner.path):
             if ancestor in self.containers:
                 return ancestor in procedure.section.path
@@ -72,9 +75,12 @@ def _stands_alone(section: Section) -> bool:
     parent = section.parent
     if parent is None or parent.role not in STEP_ROLES:  # there are no enclosing steps
         return True
-    if parent.role in (Role.SHARED, Role.VERIFICATION) or len(parent.alternatives) > 1:
+    parent_is_shared = parent.role in (Role.SHARED, Role.VERIFICATION)  # its steps belong to several procedures
+    is_one_of_several_options = len(parent.alternatives) > 1  # such options share the steps around them
+    if parent_is_shared or is_one_of_several_options:
         return False
-    # A sole alternative replaces the rest of the procedure, provided that the rest has rollback commands (effects).
+    # A lone alternative is a substitute for the enclosing procedure if that procedure can roll back without it.
+    # A section's `effects` are what its commands roll back, and `own_effects` excludes subsections.
     step_siblings = [sibling for sibling in parent.sections if sibling.role is Role.STEPS]
     return bool(parent.own_effects) or any(sibling.effects for sibling in step_siblings)
 
@@ -90,14 +96,17 @@ def _expand(head: Section) -> Iterator[tuple[Section, ...]]:
 
 
 def _find_alternatives_to_expand(head: Section) -> list[Section]:
-    """Return the one set of a procedure's alternatives that become separate drafts, preferring one that rolls back."""
-    parts = list(_walk_steps(head))
-    groups = [part.alternatives for part in parts if len(part.alternatives) > 1]
+    """Return the alternatives (“Option A”, “Option B”) under `head` that each get a draft playbook of their own.
+
+    If several steps have alternatives, prefer the first group with `effects`, that is, with rollback commands.
+    """
+    step_sections = list(_walk_steps(head))
+    groups = [section.alternatives for section in step_sections if len(section.alternatives) > 1]
     for group in groups:
         if any(section.effects for section in group):
             return group
     # If the rollback is elsewhere, the alternatives only prepare or verify it, and need no drafts of their own.
-    rolls_back_elsewhere = any(part.own_effects for part in parts)
+    rolls_back_elsewhere = any(section.own_effects for section in step_sections)
     return groups[0] if groups and not rolls_back_elsewhere else []
 
 
@@ -139,8 +148,8 @@ def name_procedures(procedures: Sequence[Procedure], document_title: str) -> dic
 
 def _list_specific_titles(procedure: Procedure, document_title: str) -> list[str]:
     """Return the document's title, then the non-generic headings on the path down to the procedure."""
-    first_head, *nested_alternatives = procedure.heads
-    sections = (*first_head.path, *nested_alternatives)
+    main_section, *nested_alternatives = procedure.heads
+    sections = (*main_section.path, *nested_alternatives)
     headings = [_get_distinct_title(section) for section in sections if not section.is_document]
     titles = [document_title or DEFAULT_NAME]
     titles += [heading for heading in headings if not is_generic_title(heading)]
@@ -160,7 +169,10 @@ def _get_distinct_title(section: Section) -> str:
 
 
 def _is_clear_alone(procedure: Procedure, title: str) -> bool:
-    """Return True for a title such as “Database rollback”, but not for “Dashboard” or for an option within a step."""
+    """Return True if `title` can name the procedure without its parent heading.
+
+    “Database rollback” can. “Dashboard” cannot, nor can the title of an option nested inside a step.
+    """
     is_in_step = any(section.role is Role.STEPS for section in procedure.section.path)
     names_subject = ROLLBACK_RE.search(title) and not is_generic_title(title)
     return bool(names_subject or HOTFIX_RE.search(title)) and not is_in_step
