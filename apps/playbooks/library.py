@@ -74,11 +74,11 @@ def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()
     roles = _load_roles(organisation_id)
     slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
     published_definitions = {playbook.slug: playbook.definition for playbook in list_published(organisation_id)}
-    definitions = {slug: published_definitions.get(slug) for slug in slugs}
+    definitions = {slug: published_definitions.get(slug) for slug in slugs}  # None if the playbook is not available
     services = _load_service_hosts(organisation_id)
     return replace(
         get_installed_catalogue(),
-        people_roles=frozenset(roles.holders),
+        people_roles=frozenset(roles.holders.keys()),  # the slugs of user roles, as opposed to connection roles
         context=OrganisationContext(
             holders=roles.holders,
             playbooks=definitions,
@@ -191,6 +191,7 @@ def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
     rows = get_available(organisation_id).values_list(
         "published", ROW_VERSION, "pk", "slug", "name", "published__number", drill_or_publication_time
     )
+    # The row version changes whenever the revision's row does, so it keys the cache of parsed definitions.
     definitions = _load_definitions({revision_id: version for revision_id, version, *_ in rows})
     return [
         PublishedPlaybook(pk, slug, name, number, drilled_or_published_at, definitions[revision_id])
@@ -202,13 +203,11 @@ def with_definitions(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Defi
     """Pair published playbooks with their definitions. Their text is loaded only if the definition is not cached."""
     # `select_related(None)` drops the caller's joins.
     queryset = playbooks.select_related(None).select_related("published").defer("published__content")
-    published = [
-        (playbook, playbook.published_id)
-        for playbook in queryset.annotate(version=ROW_VERSION)
-        if playbook.published_id
-    ]
-    definitions = _load_definitions({revision_id: playbook.version for playbook, revision_id in published})
-    return [(playbook, definitions[revision_id]) for playbook, revision_id in published]
+    versioned = queryset.annotate(version=ROW_VERSION)  # changes whenever the revision's row does; keys the cache
+    playbooks_and_revision_ids = [(playbook, playbook.published_id) for playbook in versioned if playbook.published_id]
+    row_versions = {revision_id: playbook.version for playbook, revision_id in playbooks_and_revision_ids}
+    definitions = _load_definitions(row_versions)
+    return [(playbook, definitions[revision_id]) for playbook, revision_id in playbooks_and_revision_ids]
 
 
 def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
@@ -269,13 +268,13 @@ def _iter_strings(value: object) -> Iterator[str]:
 
 
 def _build_procedure(published: PublishedPlaybook) -> Procedure:
-    get_own_rule = partial(build_playbook_rule, published.definition, published.number)
+    """Describe a playbook for the approval rules, with callables that return its own rule and its impacts."""
     return Procedure(
-        published.slug,
-        published.name,
-        frozenset(published.definition.fits.services),
-        get_own_rule,
-        partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
+        slug=published.slug,
+        name=published.name,
+        service_slugs=frozenset(published.definition.fits.services),
+        get_policy=partial(build_playbook_rule, published.definition, published.number),
+        impacts=partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
     )
 
 
@@ -313,17 +312,17 @@ def render_markdown(revision: Revision, viewer: Principal | None = None) -> str:
     The commands for automated steps are filled in for the connections that `viewer` may see.
     """
     definition = get_definition(revision)
-    uses = {step.use for step in definition.steps if isinstance(step, ActionStep)}
+    action_names = {step.use for step in definition.steps if isinstance(step, ActionStep)}
     connections = []
-    if viewer and uses:
-        connections = select_connections(uses, _list_printed_connections(definition, viewer))
+    if viewer and action_names:
+        connections = select_connections(action_names, _list_printed_connections(definition, viewer))
     published_at = revision.published_at
     status_text = f"published {published_at.day} {published_at:%B %Y}" if published_at else "draft"
     return to_markdown(definition, origin=f"revision {revision.number}, {status_text}", connections=connections)
 
 
 def _list_printed_connections(definition: Definition, viewer: Principal) -> list[PrintedConnection]:
-    """Return the connections of the visible environments that the playbook applies to.
+    """Return the connections to show in a printed runbook: those of the visible environments that it applies to.
 
     If any of those environments is production, the others are left out.
     """

@@ -78,29 +78,34 @@ def _add_standard_names(schema: dict[str, Any], scope: str) -> dict[str, Any]:
 
     stored_properties = schema["properties"]
     schema["properties"] = {}
-    for name, field in stored_properties.items():
-        new_name = get_standard_name(name, scope)
-        schema["properties"][new_name] = _add_standard_names(field, get_child_scope(scope, name))
-        if new_name == name:
-            continue
-        schema["properties"][name] = {**field, "deprecated": True, "description": f"Use `{new_name}`."}
-        # The two names exclude each other.
-        dependent_schemas = schema.setdefault("dependentSchemas", {})
-        dependent_schemas[name] = {"not": {"required": [new_name]}}
-        if name in schema["required"]:  # either name satisfies the requirement
-            schema["required"] = [required for required in schema["required"] if required != name]
-            schema |= {"if": {"not": {"required": [name]}}, "then": {"required": [new_name]}}
+    for old_name, field in stored_properties.items():
+        new_name = get_standard_name(old_name, scope)
+        schema["properties"][new_name] = _add_standard_names(field, get_child_scope(scope, old_name))
+        if new_name != old_name:
+            _add_deprecated_name(schema, field, old_name, new_name)
     return schema
 
 
+def _add_deprecated_name(schema: dict[str, Any], field: dict[str, Any], old_name: str, new_name: str) -> None:
+    """Change an object schema in place, so that it accepts `old_name` instead of `new_name`, but never both."""
+    schema["properties"][old_name] = {**field, "deprecated": True, "description": f"Use `{new_name}`."}
+    dependent_schemas = schema.setdefault("dependentSchemas", {})
+    dependent_schemas[old_name] = {"not": {"required": [new_name]}}
+    if old_name in schema["required"]:  # require the new name unless the old one is present
+        schema["required"] = [name for name in schema["required"] if name != old_name]
+        schema["if"] = {"not": {"required": [old_name]}}
+        schema["then"] = {"required": [new_name]}
+
+
 def build_stored_schema() -> dict[str, Any]:
-    """Return the schema with the stored field names only. The editor derives its forms from it."""
+    """Return the playbook's JSON Schema with renamed fields under their original names only, for the editor's forms."""
     fields: dict[str, Any] = {}
     plain_schemas = {
         name: PLAIN_FIELD_SCHEMAS[plain_field.kind](plain_field)
         for name, plain_field in playbook.get_plain_fields().items()
     }
-    for name, field in playbook.order_by_field(plain_schemas | _special_field_schemas()).items():
+    all_schemas = playbook.order_by_field(plain_schemas | _special_field_schemas())
+    for name, field in all_schemas.items():
         fields[name] = field
         if alias := playbook.FIELD_ALIASES.get(name):
             fields[alias] = field
@@ -112,21 +117,16 @@ def build_stored_schema() -> dict[str, Any]:
 
 
 def _special_field_schemas() -> dict[str, Any]:
-    """Return the schemas of nested and custom fields. `playbook.Definition` declares the plain ones."""
+    """Return the schemas of the playbook fields that have their own format, such as nested objects."""
+    link = _object_schema({"title": NAME_SCHEMA, "url": URL_SCHEMA, "playbook": SLUG_SCHEMA}, "title")
+    applies_to = _object_schema({"organisations": _array_schema(SLUG_SCHEMA), "services": _array_schema(SLUG_SCHEMA)})
     return {
         "version": {"enum": [1, "1"]},
         "slug": SLUG_SCHEMA,
         "name": NAME_SCHEMA,
-        "links": _array_schema(
-            {
-                "anyOf": [
-                    TEXT_SCHEMA,
-                    _object_schema({"title": NAME_SCHEMA, "url": URL_SCHEMA, "playbook": SLUG_SCHEMA}, "title"),
-                ]
-            }
-        ),
+        "links": _array_schema({"anyOf": [TEXT_SCHEMA, link]}),
         "contacts": _array_schema(_contact_schema()),
-        "fits": _object_schema({"organisations": _array_schema(SLUG_SCHEMA), "services": _array_schema(SLUG_SCHEMA)}),
+        "fits": applies_to,
         "recovery": _recovery_schema(),
         "triggers": _array_schema({"anyOf": [TEXT_SCHEMA, _trigger_schema()]}),
         "decisions": _array_schema(_decision_schema()),
@@ -223,10 +223,11 @@ def _recovery_schema() -> dict[str, Any]:
 
 
 def _decision_schema() -> dict[str, Any]:
+    """Return the schema of a decision matrix row: an issue, when it matches, and the recommended response."""
     fields = {
         "issue": TEXT_SCHEMA,
-        "wrong": _array_schema(_enum_schema(Symptom)),
-        "above_percent": PERCENT_SCHEMA,
+        "wrong": _array_schema(_enum_schema(Symptom)),  # the symptoms that match
+        "above_percent": PERCENT_SCHEMA,  # this and the next field bound the share of affected users
         "up_to_percent": PERCENT_SCHEMA,
         "error_rate_above_percent": PERCENT_SCHEMA,
         "error_rate_up_to_percent": PERCENT_SCHEMA,
@@ -248,11 +249,11 @@ def _approval_rule_properties() -> dict[str, Any]:
     return {
         "all_of": _array_schema(SLUG_SCHEMA),
         "any_of": {**_array_schema(SLUG_SCHEMA), "minItems": 1},
-        "needed": _integer_schema(1, 20),
+        "needed": _integer_schema(1, 20),  # how many approvals from `any_of`
         "due_minutes": _integer_schema(1, MAX_WAIT_MINUTES),
         "expires_minutes": _integer_schema(1, MAX_WAIT_MINUTES),
-        "told_after": _array_schema(SLUG_SCHEMA),
-        "ladder": _array_schema(escalation_level),
+        "told_after": _array_schema(SLUG_SCHEMA),  # the roles to notify afterwards
+        "ladder": _array_schema(escalation_level),  # the escalation policy
     }
 
 
@@ -295,6 +296,7 @@ def _loss_schema() -> dict[str, Any]:
 
 
 def _step_schema() -> dict[str, Any]:
+    """Return the schema of a step: an action, a check, a manual step or an approval gate."""
     common = {
         "name": NAME_SCHEMA,
         "on_failure": _enum_schema(OnFailure),
@@ -303,13 +305,13 @@ def _step_schema() -> dict[str, Any]:
         "losses": _array_schema(_loss_schema()),
         "approvals": _step_approvals_schema(),
         "only_if": {"anyOf": [TEXT_SCHEMA, _array_schema(TEXT_SCHEMA)]},
-        "if_it_fails": SLUG_SCHEMA,
-        "turns_on": SLUG_SCHEMA,
+        "if_it_fails": SLUG_SCHEMA,  # the fallback playbook
+        "turns_on": SLUG_SCHEMA,  # a toggle that a later step must turn off
         "turns_off": SLUG_SCHEMA,
-        "replaces": TEXT_SCHEMA,
+        "replaces": TEXT_SCHEMA,  # the manual instructions that the step was converted from
     }
-    human = {
-        "human": TEXT_SCHEMA,
+    manual_fields = {
+        "human": TEXT_SCHEMA,  # the instructions
         "evidence": {"type": "boolean"},
         "risk": _enum_schema(Risk, Risk.SAFE),
         "restores": {"type": "boolean"},
@@ -321,14 +323,14 @@ def _step_schema() -> dict[str, Any]:
 
     action_step = _object_schema({**common, "use": USE_SCHEMA, "with": parameters}, "name", "use")
     check_step = _object_schema({**common, "check": check}, "name", "check")
-    manual_step = _object_schema({**common, **human}, "name", "human")
+    manual_step = _object_schema({**common, **manual_fields}, "name", "human")
     approval_gate = _object_schema(common, "name", "approvals")
     return {"oneOf": [action_step, check_step, manual_step, approval_gate]}
 
 
 def _http_check_schema() -> dict[str, Any]:
     fields = {
-        "path": {"type": "string", "pattern": r"^/(?!/)[^\s\\]*$"},
+        "path": {"type": "string", "pattern": r"^/(?!/)[^\s\\]*$"},  # one leading slash; no whitespace or backslash
         "url": URL_SCHEMA,
         "method": {"enum": ["GET", "HEAD"], "default": "GET"},
         "status": _integer_schema(100, 599),
@@ -350,6 +352,7 @@ def _check_timing_properties() -> dict[str, Any]:
 
 
 def _stage_schema() -> dict[str, Any]:
+    """Return the schema of a follow-up stage: a period after a run, with automated checks or checklist items."""
     check = {"oneOf": [_http_check_schema(), _provider_check_schema({"type": "object"})]}
     check_step = _object_schema({"name": NAME_SCHEMA, "check": check}, "name", "check")
     fields = {
@@ -396,6 +399,6 @@ def _checklist_items_schema() -> dict[str, Any]:
         "role": SLUG_SCHEMA,
         "due_minutes": _integer_schema(1, 90 * 24 * 60),
         "due_business_days": _integer_schema(1, 90),
-        "proven_by": NAME_SCHEMA,
+        "proven_by": NAME_SCHEMA,  # a step whose success makes the item unnecessary
     }
     return _array_schema({"anyOf": [item_text, _object_schema(item, "text")]})

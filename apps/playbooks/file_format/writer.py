@@ -56,11 +56,12 @@ def to_document(definition: Definition) -> dict[str, Any]:
         name: _omit_default(getattr(definition, name), plain_field.default)
         for name, plain_field in playbook.get_plain_fields().items()
     }
-    return playbook.order_by_field(_omit_empty(plain_values | _serialize_special_fields(definition)))
+    all_values = plain_values | _serialize_special_fields(definition)
+    return playbook.order_by_field(_omit_empty(all_values))
 
 
 def _serialize_special_fields(definition: Definition) -> dict[str, Any]:
-    """Serialize the nested and custom fields. `playbook.Definition` declares the plain ones."""
+    """Serialize the playbook fields that have their own format, such as nested objects, under their stored names."""
     return {
         "version": definition.version,
         "slug": definition.slug,
@@ -102,9 +103,9 @@ def serialize_step(step: Step) -> dict[str, Any]:
         fields["human"] = step.instructions
         fields |= _omit_empty(
             {
-                "evidence": step.evidence or None,
+                "evidence": _omit_default(step.evidence, False),
                 "risk": _omit_default(step.risk, Risk.SAFE),
-                "restores": step.restores or None,
+                "restores": _omit_default(step.restores, False),
                 "changes": step.changes,
                 "expect": step.expect,
             }
@@ -137,7 +138,7 @@ def _serialize_check(check: Check) -> dict[str, Any]:
             "use": check.use,
             "with": _to_builtin_types(check.parameters),
             "within_seconds": _omit_default(check.within_seconds, CHECK_WITHIN_SECONDS),
-            "holds_minutes": check.holds_minutes or None,
+            "holds_minutes": _omit_default(check.holds_minutes, 0),  # how long the check must keep passing
         }
     )
     if check.json is not None:  # written even if it is empty
@@ -146,9 +147,10 @@ def _serialize_check(check: Check) -> dict[str, Any]:
 
 
 def _serialize_approvals(definition: Definition) -> dict[str, Any]:
+    """Serialize how the playbook's approval rule differs from the default, and each severity's rule from that."""
     rule = definition.approvals
     overrides = {
-        severity: _serialize_rule(override, rule)
+        severity: _serialize_rule(override, defaults=rule)
         for severity, override in definition.approvals_by_severity.items()
         if override != rule
     }
@@ -158,7 +160,8 @@ def _serialize_approvals(definition: Definition) -> dict[str, Any]:
 def _serialize_rule(rule: Approvals, defaults: Approvals) -> dict[str, Any]:
     """Serialize only the parts of `rule` that differ from `defaults`."""
     fields: dict[str, Any] = {}
-    if (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed):
+    approvers_differ = (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed)
+    if approvers_differ:  # either `needed` of the `any_of` roles (one by default), or all of the `all_of` roles
         fields = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}
         if rule.any_of and rule.needed != 1:
             fields["needed"] = rule.needed
@@ -166,14 +169,15 @@ def _serialize_rule(rule: Approvals, defaults: Approvals) -> dict[str, Any]:
         fields["due_minutes"] = rule.due_minutes
     if rule.expires_minutes != defaults.expires_minutes:
         fields["expires_minutes"] = rule.expires_minutes
-    if rule.told_after != defaults.told_after:
+    if rule.told_after != defaults.told_after:  # the roles to notify afterwards
         fields["told_after"] = list(rule.told_after)
-    if rule.ladder != defaults.ladder:
+    if rule.ladder != defaults.ladder:  # the escalation policy
         fields["ladder"] = [{"minutes": level.minutes, "roles": list(level.roles)} for level in rule.ladder]
     return fields
 
 
 def _serialize_trigger(trigger: Trigger) -> str | dict[str, Any]:
+    """Serialize a trigger as a mapping, with its parameters under "with", or as a string if it has only text."""
     attributes = dict(vars(trigger))
     attributes["with"] = _to_builtin_types(attributes.pop("parameters"))
     fields = _omit_empty(attributes)
@@ -188,15 +192,17 @@ def _serialize_link(link: Link) -> str | dict[str, Any]:
 def _serialize_recovery(recovery: Recovery | None) -> dict[str, Any] | None:
     if recovery is None:
         return None
-    reach = {"reach": str(recovery.reach)}  # always written, so the mapping is never empty
-    return reach | _omit_empty({**vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)})
+    optional_fields = _omit_empty({**vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)})
+    # "reach" is how much is rolled back. It is written even if it is the default, so that the mapping is never empty.
+    return {"reach": str(recovery.reach), **optional_fields}
 
 
 def _serialize_decision(rule: DecisionRule) -> dict[str, Any]:
+    """Serialize a row of the decision matrix, omitting defaults. By default, a row recommends this playbook."""
     fields = {
         **vars(rule),
         "choose": _omit_default(rule.choose, Recommendation.THIS),
-        "no_workaround": rule.no_workaround or None,
+        "no_workaround": _omit_default(rule.no_workaround, False),
     }
     del fields["line"]  # the source position is not part of the content
     return _omit_empty(fields)
@@ -205,7 +211,7 @@ def _serialize_decision(rule: DecisionRule) -> dict[str, Any]:
 def _serialize_stage(stage: Stage) -> dict[str, Any]:
     return {"title": stage.title} | _omit_empty(
         {
-            "from_minutes": stage.from_minutes or None,
+            "from_minutes": _omit_default(stage.from_minutes, 0),
             "until_minutes": stage.until_minutes,
             "checks": [serialize_step(check) for check in stage.checks],
             "items": _serialize_items(stage.items),
@@ -217,7 +223,7 @@ def _serialize_input(declaration: Input) -> dict[str, Any]:
     return {"title": declaration.title} | _omit_empty(
         {
             "kind": _omit_default(declaration.kind, InputKind.TEXT),
-            "required": declaration.required or None,
+            "required": _omit_default(declaration.required, False),
             "default": declaration.default,
             "choices": declaration.choices,
         }
@@ -243,6 +249,7 @@ def _omit_empty(fields: Mapping[str, object]) -> dict[str, Any]:
 
 
 def _to_builtin_types(value: object) -> object:
+    """Recursively convert string enums to `str`, mappings to dicts and tuples to lists."""
     if isinstance(value, str):
         return str(value)
     if isinstance(value, Mapping):

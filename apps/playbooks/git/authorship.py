@@ -28,15 +28,16 @@ class ExternalDraft:
 
 
 def find_external_draft(draft: Revision, file: PlaybookFile, pusher_id: UUID | None) -> ExternalDraft | None:
-    """Return who saved the draft if the file only has a copy of it, or None if it was written in this file.
+    """Return the draft's number and author if the pushed file merely copies it, or None if the file is its origin.
 
-    The file has a copy if the draft was last saved in the portal, or if it was pulled after another user's push.
+    The file is a copy if the draft was last saved in the portal, or if another user pushed it and this user pulled it.
     """
     saves = _get_events(draft.playbook, (*EDIT_EVENT_KINDS, events.PUSHED.name))
     last_save = saves.filter(details__revision=draft.number).first()
     if last_save is None:
         return ExternalDraft(draft.number, "an unknown user")
-    is_pulled_from_other_user = file.base_version == sources.get_version(draft) and last_save.actor_id != pusher_id
+    is_based_on_draft = file.base_version == sources.get_version(draft)
+    is_pulled_from_other_user = is_based_on_draft and last_save.actor_id != pusher_id
     was_saved_in_portal = last_save.kind != events.PUSHED.name
     if was_saved_in_portal or is_pulled_from_other_user:
         return ExternalDraft(draft.number, last_save.actor_name)

@@ -80,9 +80,10 @@ class Comparison:
 def compare_files(files: Sequence[PlaybookFile], checkout: Checkout, *, by: Principal) -> list[Comparison]:
     """Return a comparison for each file, in the same order. Files are linted as if all of them were published."""
     comparisons = [_parse(file) for file in files]
-    valid = _reject_duplicate_slugs(comparisons)
-    refresh(valid, checkout, by=by)
-    _lint_together(by.organisation_id, valid)
+    valid_comparisons = _reject_duplicate_slugs(comparisons)
+    # Both calls update the comparisons in place.
+    refresh(valid_comparisons, checkout, by=by)
+    _lint_together(by.organisation_id, valid_comparisons)
     return comparisons
 
 
@@ -109,6 +110,7 @@ def _set_status(comparison: Comparison, checkout: Checkout, pusher_id: UUID | No
     if playbook is None:
         comparison.status = FileStatus.CREATED
     elif latest and sources.is_same_text(latest.content, file.content):
+        # The portal already has this text. LINKED means that only the file's location needs to be recorded.
         comparison.status = FileStatus.LINKED if _needs_link(playbook, file, checkout) else FileStatus.UNCHANGED
         if latest.state == RevisionState.DRAFT and not playbook.retired_at:
             comparison.external_draft = find_external_draft(latest, file, pusher_id)
@@ -132,9 +134,11 @@ def find_latest_revisions(playbooks: Iterable[Playbook]) -> dict[UUID, Revision]
 
 
 def _parse(file: PlaybookFile) -> Comparison:
+    """Return a comparison with the file's parsed definition or, if it is invalid, with its errors as findings."""
     try:
         content, definition = lifecycle.parse_content(file.content)
     except InvalidInputError as error:
+        # A parse error lists its problems. Any other error, such as a reserved slug, names a single field.
         problems = error.extra.get("problems") or [{"message": error.message, "path": error.extra["field"]}]
         return Comparison(file, findings=[Finding(ERROR, "invalid_playbook", **problem) for problem in problems])
     return Comparison(replace(file, content=content), definition)
@@ -161,7 +165,7 @@ def _reject_duplicate_slugs(comparisons: Sequence[Comparison]) -> list[Compariso
 
 
 def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> bool:
-    """Return True if the playbook's record of its Git file must be created or updated, though the text is unchanged."""
+    """For a file that equals the latest revision, return whether to create or update the record of its last push."""
     source = sources.find_source(playbook)
     if playbook.retired_at:
         return False
@@ -171,12 +175,12 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if not sources.is_same_text(source.content, file.content):
         return True  # the file has caught up with an edit made in the portal
-    # Otherwise only a clean, up-to-date checkout can improve the record.
+    # The recorded text is current. Update the recorded location or commit only from a clean, up-to-date checkout.
     if not checkout.is_git or file.has_uncommitted_changes or is_older_commit(source, checkout):
         return False
     adds_repository = bool(checkout.repository) and not source.repository
     adds_commit = bool(checkout.commit) and not source.commit
-    is_now_committed = source.has_uncommitted_changes
+    is_now_committed = source.has_uncommitted_changes  # the last push was uncommitted, and this checkout is clean
     has_moved = source.path != file.path
     return adds_repository or adds_commit or is_now_committed or has_moved
 
@@ -190,6 +194,7 @@ def _lint_together(organisation_id: UUID, comparisons: Sequence[Comparison]) -> 
             playbooks[comparison.definition.slug] = comparison.definition
     catalogue = replace(catalogue, context=replace(catalogue.context, playbooks=playbooks))
 
+    # `Revision.reasons` holds the authors' justifications for linter warnings, each with its warning's key.
     justified_keys: defaultdict[str | None, set[str]] = defaultdict(set)
     revisions = Revision.objects.filter(organisation_id=organisation_id, playbook__slug__in=playbooks)
     for slug, justifications in revisions.exclude(reasons=[]).values_list("playbook__slug", "reasons"):

@@ -43,8 +43,9 @@ def find_conflict(
         return Conflict(ConflictCode.RETIRED, f"{playbook.name} is retired: {playbook.retirement_reason}")
     if latest is None:
         return None
+    # `base_version` is the portal's version whose changes the file includes.
     includes_latest = file.base_version == sources.get_version(latest)
-    source = sources.find_source(playbook)
+    source = sources.find_source(playbook)  # the record of the last push; None if the playbook is not managed in Git
     if source is None:
         return None if includes_latest else _build_not_linked_conflict(playbook, latest)
 
@@ -53,6 +54,7 @@ def find_conflict(
     if source.repository and not sources.is_same_repository(source, checkout.repository):
         message = f"{playbook.name} is managed in {source.repository}, and this file is not from there. {last_push}"
         return Conflict(ConflictCode.OTHER_REPOSITORY, message, pushed_by)
+    # `last_push_hash` identifies the last push that the client saw.
     if file.last_push_hash is not None and file.last_push_hash != sources.hash_text(source.content):
         message = f"Another push changed {playbook.name} while this one was running. {last_push}"
         return Conflict(ConflictCode.CONCURRENT_PUSH, message, pushed_by)
@@ -67,18 +69,23 @@ def find_conflict(
 
 
 def _is_stale(source: GitSource, latest: Revision, file: PlaybookFile, checkout: Checkout) -> bool:
-    """Return True if the file predates the last push, judged by the best evidence that the client has."""
-    if not checkout.commit:  # outside Git, the client updates its base version after each push
-        is_latest_pushed = sources.is_same_text(latest.content, source.content)
+    """Return True if the file is older than the playbook's last push, which `source` records."""
+    if not checkout.commit:
+        # Without Git history, compare versions: the client updates the file's base version after each push.
+        # An outdated base indicates a missed push only if the latest revision came from a push, not from the portal.
+        latest_came_from_push = sources.is_same_text(latest.content, source.content)
         has_outdated_base = file.base_version is not None and file.base_version != sources.get_version(latest)
-        return is_latest_pushed and has_outdated_base
-    if file.contains_last_push is not None:
+        return latest_came_from_push and has_outdated_base
+    if file.contains_last_push is not None:  # the client could determine it from its Git history
         return not file.contains_last_push
     return is_older_commit(source, checkout)
 
 
 def is_older_commit(source: GitSource, checkout: Checkout) -> bool:
-    """Return True if the checkout's commit was pushed or made before the last push's. Works for shallow clones."""
+    """Return True if the checkout's commit precedes the last pushed commit, `source.commit`.
+
+    It uses earlier pushes and commit times instead of ancestry, so that it works for shallow clones.
+    """
     if checkout.commit == source.commit:
         return False
     if checkout.commit in source.previous_commits:

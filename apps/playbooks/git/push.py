@@ -52,9 +52,10 @@ class PushRejectedError(Exception):
 def push_files(
     files: Sequence[PlaybookFile], checkout: Checkout, options: PushOptions, *, by: Person
 ) -> list[Comparison]:
-    """Save each changed file as a draft, and return the comparisons with `latest` set to the resulting revision.
+    """Save each changed playbook file as a draft and, with `options.publish`, publish it or submit it for review.
 
-    Only playbooks that change are locked, after linting, because a finishing run also updates its playbook's row.
+    Returns one comparison per file, with its status and, in `latest`, the resulting revision. Locks are taken late and
+    only on playbooks that change, so that they do not delay a finishing run, which also updates its playbook's row.
     Raises `ForbiddenError`, `PushRejectedError`, or any error of `lifecycle.publish`.
     """
     permissions.may_edit(by, by.organisation).raise_if_denied()
@@ -79,8 +80,8 @@ def push_files(
     for comparison in pending:
         if comparison.latest and _needs_publication(comparison, options):
             comparison.latest = _publish(comparison, comparison.latest, checkout, options, by)
-            comparison.external_draft = None
-            if comparison.status == FileStatus.UNCHANGED:
+            comparison.external_draft = None  # a draft that was written outside this file is no longer waiting
+            if comparison.status == FileStatus.UNCHANGED:  # the text was already saved, so report the publication
                 is_published = comparison.latest.state == RevisionState.PUBLISHED
                 comparison.status = FileStatus.PUBLISHED if is_published else FileStatus.SUBMITTED
     return comparisons
@@ -111,6 +112,7 @@ def _needs_publication(comparison: Comparison, options: PushOptions) -> bool:
 def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
     """Raise `PushRejectedError` for the first kind of problem that any file has."""
     publishing = [comparison for comparison in comparisons if _needs_publication(comparison, options)]
+    # A LINKED file only gets its location recorded, so its text does not change either.
     changed = [
         comparison for comparison in comparisons if comparison.status not in (FileStatus.UNCHANGED, FileStatus.LINKED)
     ]
@@ -118,6 +120,7 @@ def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
         message = "Some files have errors. Nothing was changed."
         raise PushRejectedError(InvalidInputError(message, code="invalid_files"), comparisons)
 
+    # `draft_slugs` are the playbooks whose existing drafts the user asked to publish.
     unknown_slugs = options.draft_slugs - {comparison.slug for comparison in comparisons}
     if unknown_slugs:
         message = f"No pushed file has the slug “{min(unknown_slugs)}”. Nothing was changed."
@@ -140,6 +143,7 @@ def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
 
 
 def _list_unjustified(comparison: Comparison, justifications: Justifications) -> list[Finding]:
+    """Return the file's linter warnings for which neither an earlier revision nor this push gives a reason."""
     return [
         finding
         for finding in comparison.findings
@@ -150,7 +154,10 @@ def _list_unjustified(comparison: Comparison, justifications: Justifications) ->
 
 
 def _lock_playbooks(comparisons: Sequence[Comparison], by: Person) -> None:
-    """Lock open reviews and then playbooks, as voting does. Slug order prevents deadlocks between pushes."""
+    """Lock the files' open review requests and then their playbooks, creating any playbook that is new.
+
+    To prevent deadlocks, that is the order in which a vote locks them, and every push locks in slug order.
+    """
     ordered = sorted(comparisons, key=lambda comparison: comparison.slug or "")
     for comparison in ordered:
         if comparison.latest:
@@ -195,14 +202,18 @@ def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Pe
 
 
 def _save_draft(comparison: Comparison, playbook: Playbook, by: Person) -> Revision:
-    """Save the file over the draft that this user last pushed, or else as a new draft that supersedes any other."""
+    """Save the file as a draft, and return that revision.
+
+    The latest draft is overwritten only if this user pushed it and no one has edited it since. Otherwise, its review
+    is withdrawn and a new draft is created.
+    """
     latest = comparison.latest
-    source = sources.find_source(playbook)
+    last_push = sources.find_source(playbook)
     content = comparison.file.content
     if latest and latest.state == RevisionState.DRAFT:
         is_own_unedited_push = False
-        if source and source.pushed_by_id == by.pk and latest.created_by_id == by.pk:
-            is_own_unedited_push = sources.is_same_text(latest.content, source.content)
+        if last_push and last_push.pushed_by_id == by.pk and latest.created_by_id == by.pk:
+            is_own_unedited_push = sources.is_same_text(latest.content, last_push.content)
         if is_own_unedited_push and not comparison.conflict:
             return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)
         open_requests = review.lock_open_requests(latest)
@@ -237,14 +248,14 @@ def _store_source(
 def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, options: PushOptions, by: Person) -> Revision:
     """Publish the draft or request its review.
 
-    Files are published one at a time, so a draft can have warnings that the complete set does not have, such as a
-    fallback playbook that is not published yet. Those need no reason from the user.
+    Publishing needs a reason for each linter warning. Files are published one at a time, so a warning can be transient,
+    such as a fallback playbook that comes later in the same push. Those warnings get a standard reason.
     """
-    complete_set_keys = {finding.key for finding in comparison.findings}
+    lasting_keys = {finding.key for finding in comparison.findings}  # linted as if every file were already published
     transient_reasons = {
         finding.key: SAME_PUSH_REASON
         for finding in publication.lint_revision(draft).warnings
-        if finding.key not in complete_set_keys
+        if finding.key not in lasting_keys
     }
     justifications = replace(
         options.justifications, by_finding={**options.justifications.by_finding, **transient_reasons}

@@ -40,9 +40,13 @@ def get_version(revision: Revision) -> str:
 def has_portal_changes(source: GitSource, latest: Revision) -> bool:
     """Return True if the latest revision was edited outside Git since the last push.
 
-    Discarding the pushed draft is not such an edit, because the next push then overwrites no one's work.
+    `source` records that push. Discarding the pushed draft is not an edit: it only brings back the revision that was
+    published at the time, so the next push overwrites no one's work.
     """
-    return not is_same_text(latest.content, source.content) and latest.number != source.published_number
+    if is_same_text(latest.content, source.content):
+        return False
+    was_draft_discarded = latest.number == source.published_number
+    return not was_draft_discarded
 
 
 def clean_repository_url(url: str) -> str:
