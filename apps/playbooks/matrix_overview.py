@@ -76,7 +76,8 @@ def get_search_text(row: MatrixRow) -> str:
 def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -> dict[MatrixRow, str]:
     """Return who must approve each row's recommendation.
 
-    Only rows that recommend the playbook have approvers; a fix is approved when it is deployed.
+    Only rows that recommend running their own playbook (`Recommendation.THIS`) have approvers. The others recommend a
+    fix, which is approved when it is deployed.
     """
     procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
     rollback_rows = [row for row in rows if row.rule.choose == Recommendation.THIS]

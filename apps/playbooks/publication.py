@@ -48,6 +48,7 @@ class JustificationsMissingError(InvalidInputError):
 
 def lint_revision(revision: Revision) -> LintReport:
     """Lint a stored revision against the current state of its organisation."""
+    # Overdue reviews and drills are reported only for the revision that is currently published.
     is_current = revision.playbook.published_id == revision.pk
     stale_reasons = upkeep.list_current_stale_reasons(revision.playbook).items() if is_current else ()
     return build_report(
@@ -73,6 +74,7 @@ def collect_justifications(
     unjustified = []
     for finding in warnings:
         reason = justifications.get_for(finding)
+        # Only a reason given for this very warning replaces an earlier justification. A general one does not.
         has_specific_reason = bool(justifications.by_finding.get(finding.key, "").strip())
         if finding.key in previous and not has_specific_reason:
             collected.append(previous[finding.key])

@@ -56,8 +56,8 @@ class OpenReview:
         slot_roles = [role for slot in slots for role in slot.roles]
         roles = [] if accepts_any_role else slot_roles  # an empty list does not filter by role
         voter_ids = [vote.person_id for vote in self.approval_request.votes.all()]
-        holdings = get_eligible_holdings(self.approval_request, roles).exclude(person__in=voter_ids)
-        return sorted(set(holdings.values_list("person__name", flat=True)))
+        role_assignments = get_eligible_holdings(self.approval_request, roles).exclude(person__in=voter_ids)
+        return sorted(set(role_assignments.values_list("person__name", flat=True)))
 
 
 def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> ApprovalRequest | None:
@@ -89,7 +89,7 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
         rule_reason=revision.comment[:300],
         **policy_decision.as_request_kwargs(),
     )
-    if weakening:
+    if weakening:  # mark the request as a change to approval controls
         store_change(approval_request, APPROVAL_KIND, {})
     return approval_request
 
@@ -107,6 +107,8 @@ def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by:
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
     names_approvers = any(requirement.values())
+    # This rule is a minimum (`floor`) that stricter rules override. If it names no approvers, it is only a `fallback`
+    # for when no other rule matches.
     default_rule = SubjectPolicy(
         DEFAULT_RULE_NAME, requirement, DUE_MINUTES, EXPIRES_MINUTES, fallback=not names_approvers, floor=True
     )

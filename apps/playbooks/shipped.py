@@ -63,7 +63,7 @@ def publish_applicable(organisation: Organisation, *, by: Person | System = SYST
         )
         if is_applicable and not library.exists(organisation.pk, built_in.definition.slug):
             published.append(publish_built_in(organisation, built_in.text, built_in.definition, by=by))
-    return [playbook for playbook in published if playbook is not None]
+    return [playbook for playbook in published if playbook is not None]  # None if it was created concurrently
 
 
 def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:

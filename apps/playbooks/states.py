@@ -31,4 +31,5 @@ def transition(revision: Revision, new_state: RevisionState, *, by: Person | Sys
     revision.state = new_state
     revision.published_by_id = by.pk
     revision.published_at = timezone.now()
+    # The caller may have set the publication comment and the justifications (`reasons`).
     revision.save(update_fields=["state", "comment", "reasons", "published_by", "published_at", "changed_at"])

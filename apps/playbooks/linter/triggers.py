@@ -16,8 +16,9 @@ from apps.playbooks.matrix.matrix import is_subset, rules_conflict, services_ove
 
 def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report a trigger whose source does not exist, or returns no number although a threshold is set."""
-    if not catalogue.checks_by_use:
+    if not catalogue.checks_by_use:  # no provider checks are known, so sources cannot be validated
         return
+    # A `use` names a source as "<connection role>.<check>".
     metric_uses = [use for use, candidates in catalogue.checks_by_use if _includes_metric(candidates)]
     advice = f"Available metrics: {', '.join(metric_uses)}."
     for index, trigger in enumerate(definition.triggers):
@@ -46,7 +47,8 @@ def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iter
         if not has_threshold or not trigger.signal:
             continue
         has_default_source = trigger.signal in BUILTIN_SIGNALS or trigger.signal in CHECK_BY_SIGNAL
-        if trigger.use or has_default_source:
+        has_explicit_source = bool(trigger.use)
+        if has_explicit_source or has_default_source:
             continue
         signal_name = trigger.signal.replace("_", " ")
         message = f"No data source measures “{signal_name}”, so this trigger never fires."
@@ -64,6 +66,7 @@ def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Ite
         ]
         if window is None or not numeric_checks:
             continue
+        # Several providers may offer the check, so report it only if even the most precise one is too coarse.
         finest = min(numeric_checks, key=lambda candidate: candidate.check.resolution_seconds)
         resolution_minutes = finest.check.resolution_seconds / 60
         if window < resolution_minutes:
@@ -81,7 +84,7 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
     # (signal, threshold field) -> level -> index of the trigger
     trigger_indexes: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for index, trigger in enumerate(definition.triggers):
-        for field_name in ("above", "above_usual_percent"):
+        for field_name in ("above", "above_usual_percent"):  # absolute and relative thresholds are compared separately
             if trigger.level and getattr(trigger, field_name) is not None:
                 trigger_indexes[trigger.signal, field_name][trigger.level] = index
 
@@ -120,16 +123,18 @@ def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> It
             )
             subject = [playbook.slug, other.issue, other.severity]
             yield warning("decisions_disagree", f"decisions[{index}]", message, advice, subject=subject)
-            break
+            break  # report only the first conflict of each rule
 
 
 def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a playbook that is not limited to specific services adds or changes a decision rule for all of them."""
     service_count = catalogue.context.service_count or 0
-    if definition.fits.services or service_count < 2:
+    is_limited_to_services = bool(definition.fits.services)
+    if is_limited_to_services or service_count < 2:
         return
     playbooks = catalogue.context.playbooks or {}
     published = playbooks.get(definition.slug)
+    # Rules that the published revision already applies to all services need no new warning.
     rules_in_effect = published.decisions if published and not published.fits.services else ()
     if any(rule not in rules_in_effect for rule in definition.decisions):
         yield warning(
@@ -168,6 +173,7 @@ def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> 
 
 def _always_fires_first(trigger: Trigger, other: Trigger) -> bool:
     """Return True if `trigger` fires whenever `other` does. Both must have the same signal and level."""
+    # `above` is the threshold, `within_minutes` the measurement window, and `for_minutes` how long a breach must last.
     if trigger.above is None or other.above is None or trigger.within_minutes != other.within_minutes:
         return False
     return trigger.above <= other.above and (trigger.for_minutes or 0) <= (other.for_minutes or 0)

@@ -118,27 +118,29 @@ def services_overlap(services: Sequence[str], other_services: Sequence[str]) -> 
 
 
 def assess(matrix: Sequence[MatrixRow], symptoms: Symptoms) -> Assessment:
-    """Evaluate one service's rows (see `filter_by_service`) for the given symptoms.
+    """Return the severity and recommendations that a service's decision rules give for an incident's symptoms.
 
-    A row is dropped if a milder exception to it also matches. Among the remaining rows, the strictest severity wins.
+    A matching rule is overruled if a narrower, milder rule (an exception to it) also matches. Among the remaining
+    rules, the strictest severity wins.
     """
-    matches = [row for row in matrix if rule_matches(row.rule, symptoms)]
-    matches.sort(key=_strictness_key)
+    all_matches = [row for row in matrix if rule_matches(row.rule, symptoms)]
+    all_matches.sort(key=_strictness_key)
     overruled = []
-    matching_rows = []
-    for row in matches:
-        if any(_is_overruled_by(row.rule, other.rule) for other in matches):
+    rows_in_force = []
+    for row in all_matches:
+        if any(_is_overruled_by(row.rule, other.rule) for other in all_matches):
             overruled.append(row)
         else:
-            matching_rows.append(row)
-    rows_with_severity = [row for row in matching_rows if row.rule.severity]
+            rows_in_force.append(row)
+    rows_with_severity = [row for row in rows_in_force if row.rule.severity]
     severity = rows_with_severity[0].rule.severity if rows_with_severity else ""
 
+    # Also report which missing answers could change the result: the percentage of affected users and the error rate.
     rows_needing_percent = [row for row in matrix if _has_percent_range(row.rule)]
     uses_error_rate = any(has_error_rate_range(row.rule) and _matches_symptom(row.rule, symptoms) for row in matrix)
     return Assessment(
-        matching_rows=tuple(matching_rows),
-        recommendations=frozenset(row.rule.choose for row in matching_rows if applies_at_severity(row, severity)),
+        matching_rows=tuple(rows_in_force),
+        recommendations=frozenset(row.rule.choose for row in rows_in_force if applies_at_severity(row, severity)),
         conflicts=_find_conflicts_with_strictest(rows_with_severity),
         undetermined_count=len(rows_needing_percent) if symptoms.percent is None else 0,
         overruled=tuple(overruled),
@@ -151,7 +153,7 @@ def _find_conflicts_with_strictest(rows: Sequence[MatrixRow]) -> tuple[RowConfli
     if not rows:
         return ()
     strictest = rows[0]
-    milder = [row for row in rows if row.rule.severity > strictest.rule.severity]
+    milder = [row for row in rows if row.rule.severity > strictest.rule.severity]  # "P2" > "P0"
     return tuple(RowConflict(strictest, row) for row in milder if _is_reportable_conflict(strictest.rule, row.rule))
 
 
@@ -242,9 +244,10 @@ def _is_reportable_conflict(deciding: DecisionRule, milder: DecisionRule) -> boo
 
 
 def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
-    """Return True if two rules give the same case different severities and neither is an exception to the other.
+    """Return True if two decision rules give the same incident different severities.
 
-    A milder rule that a stricter one fully covers could never decide, so that is a conflict too.
+    A milder rule inside a stricter one is allowed if it is an exception: one with fewer symptoms or a lower upper
+    percentage. Any other such rule could never decide the severity, so it is a conflict.
     """
     both_have_severity = rule.severity and other.severity
     if not both_have_severity or rule.severity == other.severity:
@@ -266,6 +269,7 @@ def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
     is_strictly_narrower = is_subset(rule, other) and not is_subset(other, rule)
     if not is_strictly_narrower:
         return False
+    # The lower bounds (`above`) of affected users and error rate must be equal. Only the upper bounds may differ.
     return all(own_range.above == other_range.above for own_range, other_range in _pair_ranges(rule, other))
 
 
@@ -283,9 +287,10 @@ def is_subset(rule: DecisionRule, other: DecisionRule) -> bool:
 
 
 def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
-    """Return True if two rules match a common case and neither is strictly narrower than the other.
+    """Return True if two decision rules can match the same incident and neither is strictly narrower than the other.
 
-    A rule is narrower if its symptoms and its percentage ranges all lie within the other's.
+    A rule is narrower if its symptoms (`wrong`) and its percentage ranges all lie within the other's. Rules do not
+    count as overlapping if only one of them depends on the time to fix, or only one lists symptoms.
     """
     uses_fix_time = rule.fix_above_minutes is not None
     other_uses_fix_time = other.fix_above_minutes is not None
@@ -305,7 +310,9 @@ def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
 
     is_within_other = own_symptoms <= other_symptoms and _has_ranges_within(rule, other)
     contains_other = other_symptoms <= own_symptoms and _has_ranges_within(other, rule)
-    return is_within_other == contains_other  # identical, or neither contains the other
+    are_identical = is_within_other and contains_other
+    overlap_partly = not is_within_other and not contains_other
+    return are_identical or overlap_partly
 
 
 class _PercentRange(NamedTuple):

@@ -34,8 +34,8 @@ RECOMMENDATION_LABELS = {
 def describe_conditions(rule: DecisionRule) -> str:
     """Describe when a rule matches: "Request errors, affecting more than 10% of users"."""
     clauses = []
-    if rule.wrong:
-        first_label, *other_labels = [SYMPTOM_LABELS[symptom] for symptom in rule.wrong]
+    if symptoms := rule.wrong:
+        first_label, *other_labels = [SYMPTOM_LABELS[symptom] for symptom in symptoms]
         lowercase_labels = [label.lower() for label in other_labels]
         clauses.append(" or ".join([first_label, *lowercase_labels]))
     if percent_text := format_percent_range(rule.above_percent, rule.up_to_percent):

@@ -32,8 +32,12 @@ class PrintedConnection:
 
 
 def select_connections(uses: Iterable[str], connections: Sequence[PrintedConnection]) -> list[PrintedConnection]:
-    """Return the connections that the fallbacks of these actions depend on, with only the settings that they print."""
-    templates: dict[tuple[str, str], str] = defaultdict(str)  # by role and provider
+    """Return the connections that a printed runbook needs for these actions, with only the settings that it shows.
+
+    `uses` are action names in the form "<connection role>.<action>".
+    """
+    # The text of the manual instructions by role and provider. A setting is shown if it occurs there as `{name}`.
+    templates: dict[tuple[str, str], str] = defaultdict(str)
     provider_names = {}
     for use in uses:
         role, _, _ = use.partition(".")
@@ -77,7 +81,11 @@ def _get_declared_actions(use: str) -> dict[str, ProviderAction]:
 
 
 def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Sequence[PrintedConnection]) -> list[str]:
-    """Return the instructions for performing an action manually: for each connection, or else for each provider."""
+    """Return instructions for performing the action `use` ("<connection role>.<action>") by hand.
+
+    There is one text per suitable connection or, if there is none, per provider that implements the action. Identical
+    texts are merged under one label.
+    """
     actions = _get_declared_actions(use)
     if not actions:
         return [format_manual_instruction(use, parameters)]
@@ -97,7 +105,7 @@ def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Se
     fallbacks = []
     for text, labels in labels_by_text.items():
         label = ", ".join(labels)
-        is_labelled = text.startswith(f"In {label}:")
+        is_labelled = text.startswith(f"In {label}:")  # the generic sentence already names the provider
         fallbacks.append(text if is_labelled else f"{label}: {text}")
     return fallbacks
 
@@ -105,7 +113,11 @@ def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Se
 def _format_fallback(
     action: ProviderAction, parameters: Mapping[str, object], settings: Mapping[str, str] | None
 ) -> str:
-    """Return the first applicable command's instructions, else the action's own, else a generic sentence."""
+    """Return instructions for performing an automated action by hand.
+
+    They come from the first of its CLI commands that applies, else from its manual instructions, else from a generic
+    sentence. `settings` are those of the connection, or None if they are unknown.
+    """
     known_values = {**(settings or {}), **parameters}
     for command in action.action.commands:
         values = _resolve_fields(command, known_values)
@@ -137,9 +149,10 @@ def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[s
 
 
 def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[str, object] | None:
-    """Return the values for the command's template, or None if the command does not apply to the `known` values.
+    """Return the values to print in a command template, or None if the command does not apply to them.
 
-    A setting or parameter that the template does not use directly is split into fields by its declared pattern.
+    `known` has the connection's settings and the step's parameters. One that the template does not use directly is
+    split by its pattern in `command.values`: with `{owner}/{name}`, "acme/shop" supplies both of those fields.
     """
     values = dict(known)
     for name, pattern in command.values.items():
@@ -170,9 +183,12 @@ def format_command(command: CommandLine, values: Mapping[str, object], blank_nam
 
 
 def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: Sequence[str]) -> Iterator[str]:
-    """Yield the shell words for one argument of a command."""
+    """Yield the shell words for one argument of a command template, such as `--namespace` and `shop`.
+
+    An optional argument without a value is omitted, unless `blank_names` lists it to be printed as a `<blank>`.
+    """
     option = argument.names[:1]  # the option's first spelling; empty for a positional argument
-    if not argument.fields:
+    if not argument.fields:  # a switch, or a literal such as `undo|rollback`
         if option:
             yield from option
         elif not argument.is_optional:
@@ -181,7 +197,7 @@ def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: S
         return
 
     first_field = argument.fields[0]
-    if first_field.endswith(".key"):  # the argument is repeated for each entry of a mapping
+    if first_field.endswith(".key"):  # `{inputs.key}={inputs.value}` is repeated for each entry of `inputs`
         mapping = values.get(first_field.removesuffix(".key"))
         if isinstance(mapping, Mapping):
             for key_and_value in mapping.items():
@@ -197,7 +213,10 @@ def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: S
 
 
 def _fill_word(pattern: str, values: Mapping[str, object]) -> str:
-    """Fill in one word of a command, quoted if the shell needs it. A value that would break the Markdown is blank."""
+    """Fill in one word of a command, quoted if the shell needs it.
+
+    A value with a backtick or a line break would break the Markdown, so a `<blank>` is printed in its place.
+    """
     printable = {name: value for name, value in values.items() if not re.search("[`\n]", format_parameter(value))}
     word = _fill_text(pattern, printable)
     without_blanks = BLANK_RE.sub("x", word)  # the brackets of a <blank> are no reason to quote

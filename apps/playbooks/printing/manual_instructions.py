@@ -112,8 +112,9 @@ HTTP_ACTIONS = ("request", "send", "set")
 
 
 def format_manual_instruction(use: str, parameters: Mapping[str, object], *, verb: str = "Perform") -> str:
-    """Return manual instructions for the action or check `use`. Placeholders in `parameters` are already rendered.
+    """Return instructions for running an action or check by hand. `use` is its name, "<connection role>.<action>".
 
+    Placeholders in `parameters` are already rendered.
     `verb` begins the generic sentence that is used when there are no specific instructions.
     """
     formatted = {name: format_parameter(value) for name, value in parameters.items()}

@@ -74,6 +74,7 @@ def _render_footer(definition: Definition, origin: str, connections: Sequence[Pr
 def _render_metadata(definition: Definition) -> Iterator[str]:
     """Yield the owner, version and time targets."""
     metadata = {"Owner": definition.owner, "Version": definition.edition}
+    # Two trailing spaces make a line break in Markdown.
     lines = [f"**{name}**: {value}  " for name, value in metadata.items() if value]
     if definition.target_minutes:
         lines.append(f"Target duration ≤ {definition.target_minutes} minutes.  ")
@@ -137,9 +138,10 @@ class _MarkdownRenderer:
         check_steps = [step for step in definition.steps if isinstance(step, CheckStep)]
         for stage in definition.verification:
             check_steps.extend(stage.checks)
-        uses_environment_url = any(step.check.path for step in check_steps)
+        uses_environment_url = any(step.check.path for step in check_steps)  # a path is relative to that URL
         placeholders = ["environment.url"] if uses_environment_url else []
         used_names = iter_nested_names(to_document(definition))
+        # Values such as the current time are known only when a message is sent, so they cannot be filled in beforehand.
         placeholders += [name for name in used_names if name not in SEND_TIME_PLACEHOLDERS]
 
         labels = [PLACEHOLDER_LABELS[name] for name in dict.fromkeys(placeholders) if name in PLACEHOLDER_LABELS]
@@ -158,6 +160,7 @@ class _MarkdownRenderer:
                 ("Best for", recovery.best_for),
             ]
         yield "## Steps\n"
+        # Two trailing spaces make a line break in Markdown.
         if lines := [f"**{name}**: {value}  " for name, value in facts if value]:
             yield "\n".join(lines) + "\n"
         for position, step in enumerate(definition.steps, start=1):
@@ -218,7 +221,7 @@ class _MarkdownRenderer:
 
     def _render_check(self, check: Check) -> str:
         """Return instructions for running the check manually."""
-        if check.use:
+        if check.use:  # a provider's check, named "<connection role>.<check>"
             return format_manual_instruction(check.use, self.fill_placeholders(check.parameters), verb="Run")
         url = self.fill_placeholders(check.url)
         if not url:
