@@ -108,7 +108,7 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
 
 def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) -> Finding | None:
     """Return a warning if the rule's approver slots (one per required vote) cannot be filled by different users."""
-    slots = expand_slots(build_rule(rule, "").required_approvers)
+    slots = expand_slots(build_rule(rule, name="").required_approvers)  # each slot lists the roles that may fill it
     roles_per_slot = []
     for slot in slots:
         known_roles = [role for role in slot if role in holders]
@@ -122,7 +122,7 @@ def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) ->
         message = f"Not enough eligible approvers have the role {_format_roles(unfilled_roles)}."
         advice = "Assign the role to an active user."
         return warning("nobody_holds", path, message, advice, subject=["approvers", unfilled_roles])
-    if _depends_on_proposer(holders, candidates):
+    if _depends_on_proposer(holders, candidates):  # a requester cannot approve their own request
         message = "If the incident commander is the requester, there are not enough eligible approvers."
         advice = "Allow another role to approve, or assign the role to a second user."
         return warning("only_the_requester", path, message, advice)
@@ -141,8 +141,8 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
     for path, rule in iter_approval_rules(definition):
         permission = _get_required_permission(definition, path, catalogue)
         unauthorised_roles = {role for role, granted in role_permissions.items() if permission not in granted}
-        slots = expand_slots(build_rule(rule, "").required_approvers)
-        for roles in slots:
+        roles_per_vote = expand_slots(build_rule(rule, name="").required_approvers)
+        for roles in roles_per_vote:
             if roles and all(role in unauthorised_roles for role in roles):
                 message = (
                     f"Required approver {_format_roles(roles)} lacks permission to {PERMISSION_LABELS[permission]}, "
@@ -168,12 +168,15 @@ def _get_role_holders(holders: RoleHolders, roles: Sequence[str]) -> list[str]:
 
 
 def _depends_on_proposer(holders: RoleHolders, candidates: Sequence[Sequence[str]]) -> bool:
-    """Return True if the approver slots cannot be filled, whichever incident commander is the requester."""
-    proposers = holders.get(PROPOSER_ROLE, frozenset())
-    if not proposers or not candidates:
+    """Return True if too few approvers remain whichever incident commander makes the request and so cannot vote.
+
+    `candidates` lists the eligible users for each required vote.
+    """
+    commanders = holders.get(PROPOSER_ROLE, frozenset())
+    if not commanders or not candidates:
         return False
-    for proposer in proposers:
-        other_candidates = [[person for person in slot if person != proposer] for slot in candidates]
+    for requester in commanders:
+        other_candidates = [[person for person in slot if person != requester] for slot in candidates]
         if not find_unfillable_slots(other_candidates):
             return False
     return True
@@ -185,8 +188,9 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
     if holders is None:
         return
     for path, rule in iter_approval_rules(definition):
+        # Pairs of roles and escalation delay. `ladder` is the escalation policy; `told_after` is notify_afterwards.
         recipients: list[tuple[Sequence[str], int | None]] = [(level.roles, level.minutes) for level in rule.ladder]
-        recipients.append((rule.told_after, None))  # the notify_afterwards roles have no escalation delay
+        recipients.append((rule.told_after, None))
         for roles, minutes in recipients:
             known_roles = [role for role in roles if role in holders]
             if known_roles and not _get_role_holders(holders, known_roles):

@@ -57,16 +57,21 @@ def check_provider_parameters(definition: Definition, catalogue: Catalogue) -> I
 
 
 def check_row_count_position(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report row count checks that are not after a change in the run. The baseline is taken before the first change."""
-    row_count_uses = set()
-    for use, provider_checks in catalogue.checks_by_use:
-        if any(provider_check.check.counts for provider_check in provider_checks):
-            row_count_uses.add(use)
+    """Report row count checks that are outside the run or precede its first change.
+
+    They compare with baseline counts, which are taken just before the first change and last only for the run.
+    """
+    row_count_check_ids = set()  # in the form “<connection role>.<check>”
+    for check_id, provider_checks in catalogue.checks_by_use:
+        counts_rows = any(provider_check.check.counts for provider_check in provider_checks)
+        if counts_rows:
+            row_count_check_ids.add(check_id)
     change_indexes = [index for index, step in enumerate(definition.steps) if not isinstance(step, CheckStep)]
+
     for path, subject, check in iter_checks(definition):
-        if check.use not in row_count_uses:
+        if check.use not in row_count_check_ids:
             continue
-        if not path.startswith("steps"):
+        if not path.startswith("steps"):  # it is in a verification stage, which follows the run
             message = f"{subject} compares row counts with a baseline that is not available after the run."
             yield error("wrong_check", path, message, "Move this check to the steps of the run.")
             continue
@@ -103,11 +108,13 @@ def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
         errors = provider_check.provider.validate_check(ActionCall(check.name, check.parameters))
         return errors[0] if errors else ""
 
+    # The provider cannot validate an incomplete call, so validate the literal values one by one.
     declared = {parameter.name: parameter for parameter in provider_check.check.list_parameters()}
     values = match_keys(check.parameters, declared)
     for name, parameter in declared.items():
         value = values.get(name)
-        if any(iter_nested_names(value)):
+        value_has_placeholders = any(iter_nested_names(value))
+        if value_has_placeholders:
             continue
         if problem := parameter.get_error(value):
             return problem

@@ -29,7 +29,8 @@ def check_rollback_not_repeated(definition: Definition, catalogue: Catalogue) ->
             yield warning("repeated_rollback", f"steps[{position - 1}]", message, advice)
         changes_release = moves_traffic or any(action.changes_release for action in actions)
         if step.role == "hosting" and changes_release:
-            previous_position, previous = position, step
+            previous = step
+            previous_position = position
 
 
 def _is_same_call(step: ActionStep, other: ActionStep) -> bool:
@@ -40,11 +41,14 @@ def _is_same_call(step: ActionStep, other: ActionStep) -> bool:
 
 
 def check_destructive_alternatives(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if consecutive commands became destructive actions on one connection, because they may be alternatives."""
+    """Warn about adjacent destructive actions on one connection that were both converted from manual commands.
+
+    The original runbook may have listed those commands as alternatives, but the playbook would run both.
+    """
     for (_, previous), (position, step) in pairwise(enumerate_steps(definition)):
         if not (isinstance(previous, ActionStep) and isinstance(step, ActionStep)):
             continue
-        are_converted = previous.replaces and step.replaces
+        are_converted = previous.replaces and step.replaces  # `replaces` holds the original commands
         are_destructive = is_destructive(previous, catalogue) and is_destructive(step, catalogue)
         has_same_context = previous.role == step.role and previous.only_if == step.only_if
         if are_converted and are_destructive and has_same_context:
@@ -57,19 +61,22 @@ def check_destructive_alternatives(definition: Definition, catalogue: Catalogue)
 
 def check_command_provider_connected(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a hosting action was converted from one provider's command, but a service is hosted on another."""
-    hosts = catalogue.get_hosts(definition)
+    hosts = catalogue.get_hosts(definition)  # slugs of the providers that host the playbook's services
     for position, step in enumerate_actions(definition):
         if step.role != "hosting" or not hosts:
             continue
-        command_providers = {}
-        for match in Script(step.replaces).matches.values():
-            declaration = match.declaration
+        original_script = Script(step.replaces)
+        command_providers = {}  # slug -> name of each provider whose CLI command this action replaced
+        for recognised_command in original_script.matches.values():
+            declaration = recognised_command.declaration
             if declaration.use == step.use:
                 command_providers[declaration.provider.slug] = declaration.provider.name
+
         other_hosts = sorted(hosts.difference(command_providers))
         if command_providers and other_hosts:
-            rollback_actions = catalogue.get_actions("hosting.rollback")
-            display_names = {action.provider: action.name for action in rollback_actions}
+            # Each catalogue entry carries its provider's slug and display name.
+            catalogue_entries = catalogue.get_actions("hosting.rollback")
+            display_names = {entry.provider: entry.name for entry in catalogue_entries}
             host_names = " or ".join(display_names.get(host, host) for host in other_hosts)
             provider_names = " or ".join(command_providers.values())
             message = f"Step {position} replaces a command for {provider_names}, but would act on {host_names}."

@@ -39,7 +39,9 @@ def is_data_restore(step: Step, catalogue: Catalogue) -> bool:
         return False
     if isinstance(step, ActionStep):
         return is_restore(step.role, step.action, Risk.DESTRUCTIVE)
-    return bool(DATA_RE.search(f"{step.name} {getattr(step, 'instructions', '')}"))
+    # Other destructive steps count if their text mentions data, such as a database or a backup.
+    instructions = getattr(step, "instructions", "")
+    return bool(DATA_RE.search(f"{step.name} {instructions}"))
 
 
 def check_destructive_steps_approved(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -57,13 +59,13 @@ def check_destructive_steps_approved(definition: Definition, catalogue: Catalogu
 
 
 def check_backup_before_overwrite(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if no backup precedes an irreversible step. Restores with a data loss preview handle this themselves."""
+    """Warn if no backup precedes an irreversible step. Restores that preview their data loss are exempt."""
     for index, step in enumerate(definition.steps):
         if _needs_backup(step, catalogue):
             message = f"Step {index + 1} is irreversible, and no backup is taken before it."
             yield warning("no_safety_copy", f"steps[{index}]", message, "Add a backup step before this step.")
         if _is_backup_step(step):
-            return
+            return  # this backup covers all later steps
 
 
 def _needs_backup(step: Step, catalogue: Catalogue) -> bool:
@@ -125,7 +127,10 @@ def check_no_force_push(definition: Definition, catalogue: Catalogue) -> Iterato
 
 
 def check_no_promote_in_rollback(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a rollback promotes a deployment, because promotion may rebuild and unpins production."""
+    """Warn if a rollback playbook promotes an old deployment instead of using the provider's rollback.
+
+    Promotion may rebuild the deployment, and it lets new releases go live again.
+    """
     if definition.kind is not PlaybookKind.ROLLBACK:
         return
     for index, step in enumerate(definition.steps):

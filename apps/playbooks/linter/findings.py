@@ -48,7 +48,10 @@ class Finding:
         return {name: value for name, value in vars(self).items() if name != "subject"}
 
     def with_location(self, source_map: SourceMap, document: Mapping[str, object]) -> Finding:
-        """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
+        """Return a copy with its position in the source and a `key` that identifies it even if steps are reordered.
+
+        `document` is the serialized playbook.
+        """
         line, column = source_map.locate(self.path)
         step_match = STEP_PATH_RE.match(self.path)
         step_number = int(step_match[1]) + 1 if step_match else None

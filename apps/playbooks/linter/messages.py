@@ -90,7 +90,8 @@ def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterat
         minutes = _parse_promised_minutes(text)
         advice = f"Set update_cadence_minutes and use {CADENCE_PLACEHOLDER} in the text."
         if CADENCE_PLACEHOLDER in text and cadence is None:
-            level = ERROR if path.startswith("steps") else WARNING  # planning needs this value
+            # A run cannot be planned if one of its steps has a placeholder without a value.
+            level = ERROR if path.startswith("steps") else WARNING
             message = "This message uses the update interval, but update_cadence_minutes is not set."
             yield Finding(level, "promise_without_timer", message, advice, path)
         elif minutes is not None and cadence is None:
@@ -142,12 +143,14 @@ class _LossReason(NamedTuple):
 
 
 def _find_loss_reason(definition: Definition, catalogue: Catalogue) -> _LossReason | None:
+    """Return the first reason why the playbook may lose user data, as display text and a code, or None."""
     if definition.recovery and definition.recovery.data_loss is not DataLoss.NEVER:
         return _LossReason("recovery.data_loss allows data loss", "recovery")
     for position, step in enumerate(definition.steps, start=1):
         if is_data_restore(step, catalogue):
             return _LossReason(f"step {position} overwrites user data", "restore")
-        if step.losses and getattr(step, "role", "") not in NO_USER_DATA_ROLES:
+        connection_role = getattr(step, "role", "")
+        if step.losses and connection_role not in NO_USER_DATA_ROLES:
             return _LossReason(f"step {position} declares data loss", "step")
     return _LossReason("the playbook declares data loss", "playbook") if definition.losses else None
 
@@ -224,47 +227,57 @@ def iter_strings(value: object, path: str = "") -> Iterator[tuple[str, str]]:
 
 
 def iter_readable_texts(definition: Definition) -> Iterator[tuple[str, str]]:
-    """Yield the path and text of all human-readable strings. Check expectations are data and are skipped."""
+    """Yield the path and text of the playbook's strings, except under "check" keys, which hold data, not prose."""
     serialized = to_document(definition)
     steps = list(serialized["steps"])
     for stage in serialized.get("verification", ()):
         steps.extend(stage.get("checks", ()))
     for step in steps:
-        step.pop("check", None)
+        step.pop("check", None)  # modifies `serialized` in place
     return iter_strings(serialized)
 
 
 def check_unfilled_blanks(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report leftover blanks such as <PLACEHOLDER>, [Phone] or TBD, except in instructions and background text."""
+    """Report blanks that the author forgot to fill in, except in instructions and background text.
+
+    Definite blanks (<PLACEHOLDER>, TBD) are errors outside the summary. Probable ones ([Phone], <time>) are warnings.
+    """
     for path, text in _iter_final_texts(definition):
-        unresolved = UNRESOLVED_RE.search(text)
-        if unresolved and path != "summary":
-            message = f"“{unresolved[0]}” has not been filled in."
+        definite_blank = UNRESOLVED_RE.search(text)
+        if definite_blank and path != "summary":
+            message = f"“{definite_blank[0]}” has not been filled in."
             yield error("unresolved_placeholder", path, message, "Replace it with the actual value.")
             continue
-        unique_blanks = dict.fromkeys(match[0] for match in BLANK_RE.finditer(text))
-        if unique_blanks:
-            blank_list = ", ".join(f"“{blank}”" for blank in unique_blanks)
-            verdict = "looks like a blank" if len(unique_blanks) == 1 else "look like blanks"
+        probable_blanks = dict.fromkeys(match[0] for match in BLANK_RE.finditer(text))
+        if probable_blanks:
+            blank_list = ", ".join(f"“{blank}”" for blank in probable_blanks)
+            verdict = "looks like a blank" if len(probable_blanks) == 1 else "look like blanks"
             message = f"{blank_list} {verdict} to fill in."
             advice = "Enter the actual value, or use a placeholder such as {incident.title}."
             yield warning("looks_unresolved", path, message, advice)
 
 
 def _iter_final_texts(definition: Definition) -> Iterator[tuple[str, str]]:
-    """Yield the path and text of every string, except those whose blanks the operator fills in during an incident."""
+    """Yield the path and text of every string that must have no blanks, such as <VERSION>, left in it.
+
+    Instructions and inputs that only people use are skipped: the operator fills those in during the incident.
+    """
+    # In a serialized step, "human" marks a manual step and "with" holds an action's parameters.
     automated_steps = [step for step in to_document(definition)["steps"] if "human" not in step]
     automated_arguments = [[step.get("with"), step.get("check")] for step in automated_steps]
     automated_placeholders = set(iter_nested_names(automated_arguments))
     for path, text in iter_readable_texts(definition):
-        parent_path, _, _ = path.rpartition(".")
-        is_operator_input = path.startswith("inputs.") and parent_path not in automated_placeholders
+        placeholder, _, _ = path.rpartition(".")  # "inputs.tag.default" belongs to the placeholder {inputs.tag}
+        is_operator_input = path.startswith("inputs.") and placeholder not in automated_placeholders
         if not is_operator_input and not OPERATOR_TEXT_PATH_RE.match(path):
             yield path, text
 
 
 def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn about `{{name}}` where it is more likely a habit from another template language than an escape."""
+    """Warn, once per text, about a `{{name}}` that looks like Jinja syntax.
+
+    Playbook placeholders use single braces. Double braces are an escape, rendered as the literal text `{name}`.
+    """
     input_names = {declaration.name for declaration in definition.inputs}
     for path, text in iter_readable_texts(definition):
         if not TEMPLATE_PATH_RE.match(path):
@@ -278,10 +291,10 @@ def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterato
             has_padding = name != match["escaped"]
             if is_placeholder:
                 advice = f"Write {{{name}}} to insert the value."
-            elif has_padding:
+            elif has_padding:  # {{ name }} is probably for another tool; a third pair of braces preserves the two
                 advice = f"Write {{{match[0]}}} to keep both."
             else:
-                continue
+                continue  # probably an intended escape
             message = f"“{match[0]}” is not a placeholder and will appear as literal text in single braces."
             yield warning("double_braces", path, message, advice)
             break

@@ -35,7 +35,8 @@ PREPARATION_VERB_RE = re.compile(r"(?:schedule|plan|invite|prepare|read|link|fol
 
 def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Definition]:
     """Yield the other published playbooks of the same kind whose services overlap with this one's."""
-    for slug, peer in (catalogue.context.playbooks or {}).items():
+    playbooks = catalogue.context.playbooks or {}  # an unpublished playbook maps to None
+    for slug, peer in playbooks.items():
         if peer is None or slug == definition.slug or peer.kind is not definition.kind:
             continue
         if services_overlap(definition.fits.services, peer.fits.services):
@@ -61,9 +62,9 @@ def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) ->
                 f"but {_format_threshold(peer_trigger)} in “{peer.name}”."
             )
             advice = "Use the same threshold, or set “level” to mark one as a warning."
-            subject = [peer.slug, _get_threshold(peer_trigger)]
-            yield warning("limits_disagree", f"triggers[{index}]", message, advice, subject=subject)
-            break
+            fingerprint = [peer.slug, _get_threshold(peer_trigger)]
+            yield warning("limits_disagree", f"triggers[{index}]", message, advice, subject=fingerprint)
+            break  # one warning per trigger
 
 
 def _get_reach(definition: Definition) -> RollbackScope:
@@ -71,11 +72,12 @@ def _get_reach(definition: Definition) -> RollbackScope:
 
 
 def _thresholds_conflict(trigger: Trigger, other: Trigger) -> bool:
-    """Return True if two triggers of the same signal and level differ in threshold or window."""
-    comparable = trigger.signal != "" and trigger.level == other.level
+    """Return True if two triggers of one level differ in threshold or window. The caller matches their signals."""
+    is_measured = trigger.signal != ""  # otherwise the trigger is only descriptive text
     both_absolute = trigger.above is not None and other.above is not None
     both_relative = trigger.above_usual_percent is not None and other.above_usual_percent is not None
-    return comparable and (both_absolute or both_relative) and _get_threshold(trigger) != _get_threshold(other)
+    are_comparable = is_measured and trigger.level == other.level and (both_absolute or both_relative)
+    return are_comparable and _get_threshold(trigger) != _get_threshold(other)
 
 
 def _get_threshold(trigger: Trigger) -> tuple[float | None, ...]:
@@ -99,22 +101,26 @@ def _format_threshold(trigger: Trigger) -> str:
 
 
 def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if an approval could be bypassed by choosing a peer playbook with the same actions or case."""
+    """Warn if an approval could be bypassed by choosing another playbook for the same actions or kind of incident."""
     for peer in iter_peer_playbooks(definition, catalogue):
         if _uses_default_approvals(definition) or _uses_default_approvals(peer):
-            continue
+            continue  # generic playbooks keep the default approvals, and are not compared
         risky_actions = _get_risky_actions(definition, catalogue)
         has_same_actions = bool(risky_actions) and risky_actions == _get_risky_actions(peer, catalogue)
         for severity in SEVERITIES:
             if finding := _compare_approvals(definition, peer, severity, has_same_actions=has_same_actions):
                 yield finding
-                break
+                break  # one warning per peer
 
 
 def _compare_approvals(
     definition: Definition, peer: Definition, severity: str, *, has_same_actions: bool
 ) -> Finding | None:
-    """Return a warning if the playbooks need different approvals for the same decision case or the same actions."""
+    """Return a warning if two interchangeable playbooks need different approvals at this severity.
+
+    Either both are recommended for the same kind of incident (a shared case) and only one needs approval, or they run
+    the same actions and name different approvers.
+    """
     own_rule = definition.approvals_for(severity)
     peer_rule = peer.approvals_for(severity)
     shared_case = None
@@ -136,7 +142,8 @@ def _compare_approvals(
     path = f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
     approvers = [(rule.all_of, rule.any_of, rule.needed) for rule in (own_rule, peer_rule)]
     issue = shared_case.issue if shared_case else None
-    return warning("approvals_disagree", path, message, advice, subject=[peer.slug, severity, issue, approvers])
+    fingerprint = [peer.slug, severity, issue, approvers]
+    return warning("approvals_disagree", path, message, advice, subject=fingerprint)
 
 
 def _uses_default_approvals(definition: Definition) -> bool:
@@ -155,7 +162,8 @@ def _get_risky_actions(definition: Definition, catalogue: Catalogue) -> set[str]
 
 
 def _find_shared_case(definition: Definition, peer: Definition, severity: str) -> DecisionRule | None:
-    """Return a decision rule of this playbook whose case also selects `peer` at that severity, or None."""
+    """Return a rule that recommends this playbook for an incident for which `peer` is also recommended, or None."""
+    # `choose == "this"` means that a rule recommends its own playbook. `wrong` lists the symptoms that it matches.
     own_rules = [rule for rule in definition.decisions if rule.severity == severity and rule.choose == "this"]
     peer_rules = [rule for rule in peer.decisions if rule.severity == severity and rule.choose == "this"]
     for own_rule in own_rules:
@@ -199,6 +207,7 @@ def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> It
 
 def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the same follow-up task has different deadlines in this playbook or in its peers."""
+    # For each task, the first item with a deadline and its playbook. Later items are compared with it.
     first_by_task: dict[str, tuple[ChecklistItem, Definition]] = {}
     for peer in iter_peer_playbooks(definition, catalogue):
         for _, item in iter_checklist_items(peer):
@@ -221,14 +230,14 @@ def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> 
             source = "an earlier item" if playbook is definition else f"“{playbook.name}”"
             message = f"The {task} is due within {deadline} here, but within {other_deadline} in {source}."
             advice = "Use the same deadline, or clarify how the tasks differ."
-            subject = [playbook.slug, other_item.due_business_days, other_item.due_minutes]
-            yield warning("deadlines_disagree", path, message, advice, subject=subject)
+            fingerprint = [playbook.slug, other_item.due_business_days, other_item.due_minutes]
+            yield warning("deadlines_disagree", path, message, advice, subject=fingerprint)
 
 
 @lru_cache(maxsize=4096)  # runs for every playbook's items on each keystroke in the editor
 def _identify_task(text: str) -> str:
     """Return the name of the standard follow-up task that `text` describes, or ""."""
-    if PREPARATION_VERB_RE.match(text):
+    if PREPARATION_VERB_RE.match(text):  # “Schedule the postmortem” is not the postmortem itself
         return ""
     return next((name for name, pattern in FOLLOW_UP_TASK_PATTERNS.items() if pattern.search(text)), "")
 

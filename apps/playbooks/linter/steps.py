@@ -62,6 +62,7 @@ def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Ite
 
 
 def _get_parameter_error(step: ActionStep, parameters: Sequence[Parameter]) -> str:
+    """Describe the step's first unknown or missing parameter, or return "" if there is none."""
     names = {parameter.name for parameter in parameters}
     values = match_keys(step.parameters, names)
     for name in values:
@@ -144,16 +145,19 @@ def check_compensation_possible(definition: Definition, catalogue: Catalogue) ->
 
 
 def check_no_volatile_placeholders(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report run-time placeholders in step parameters, because approvers must see the exact values."""
+    """Report run-time placeholders in step parameters, because approvers must see the exact values.
+
+    No step may use a live measurement, such as {now.error_rate}. Only message steps may use send-time values.
+    """
     for position, step in enumerate_steps(definition):
         path = f"steps[{position - 1}]"
-        all_names = iter_nested_names(getattr(step, "parameters", {}))
-        approved_names = iter_nested_names(_get_approved_parameters(step))
-        if measured_names := MEASURED_PLACEHOLDERS.intersection(all_names):
+        all_placeholders = iter_nested_names(getattr(step, "parameters", {}))
+        fixed_at_approval = iter_nested_names(_get_approved_parameters(step))  # empty for a message step
+        if measured_names := MEASURED_PLACEHOLDERS.intersection(all_placeholders):
             first_name = min(measured_names)
             message = f"Step {position} uses {{{first_name}}}, which is only available in message templates."
             yield error("moving_value", path, message, "Use this placeholder only under “messages”.")
-        elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(approved_names):
+        elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(fixed_at_approval):
             first_name = min(send_time_names)
             message = f"Step {position} uses {{{first_name}}}, which is only available when a message is sent."
             advice = "Use this placeholder only in chat, paging, mail, phone or status steps."
@@ -205,7 +209,7 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
 
 
 def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a plan could include the `turns_on` step but skip the matching `turns_off` step."""
+    """Warn if `only_if` conditions let one step enable something while the step that disables it is skipped."""
     for index, step in enumerate(definition.steps):
         if not step.turns_on:
             continue
@@ -219,12 +223,13 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
                 f"“{step.turns_on}” may stay enabled: "
                 f"step {off_index + 1} disables it only if {extra_condition.describe()}."
             )
+            fingerprint = [step.turns_on, off_step.only_if.index(extra_condition)]
             yield warning(
                 "may_stay_on",
                 f"steps[{off_index}].only_if",
                 message,
                 "Use the same only_if on both steps.",
-                subject=[step.turns_on, off_step.only_if.index(extra_condition)],
+                subject=fingerprint,
             )
 
 

@@ -69,7 +69,7 @@ def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Ite
 
 
 def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a trigger must be sustained for at least as long as the detection target."""
+    """Warn if a trigger waits so long before firing that it misses the detection target. Warning levels are exempt."""
     detection_target = definition.targets.notice_minutes if definition.targets else None
     if detection_target is None:
         return
@@ -104,7 +104,8 @@ def check_decision_target(definition: Definition, catalogue: Catalogue) -> Itera
 def check_recovery_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the steps typically take longer than the recovery target."""
     recovery_target = definition.targets.recover_minutes if definition.targets else None
-    run_time = estimate_run_minutes(definition, catalogue) - get_hold_minutes(definition)
+    monitoring_time = get_hold_minutes(definition)  # checks must keep passing this long after recovery
+    run_time = estimate_run_minutes(definition, catalogue) - monitoring_time
     if recovery_target is not None and run_time > recovery_target:
         message = f"The recovery target is {recovery_target} min, but the steps typically take {run_time:.0f} min."
         yield warning("target_infeasible", "targets.recover_minutes", message, subject=["recovery", round(run_time)])
@@ -115,6 +116,7 @@ def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator
     close_target = definition.targets.close_minutes if definition.targets else None
     if close_target is None:
         return
+    # The time that checks must keep passing counts as monitoring, so do not count it as run time too.
     run_time = estimate_run_minutes(definition, catalogue) - get_hold_minutes(definition)
     monitoring_time = _get_monitoring_minutes(definition)
     if monitoring_time and run_time + monitoring_time > close_target:
@@ -124,7 +126,11 @@ def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator
 
 
 def _get_monitoring_minutes(definition: Definition) -> int:
-    """Return the longest of the hold time, the first verification stage and any "monitor for N min" manual task."""
+    """Return how long the service is monitored after the rollback.
+
+    This is the longest of: the time that checks must keep passing, the first verification stage, and any manual task
+    that says "monitor for N min".
+    """
     durations = [get_hold_minutes(definition)]
     if definition.verification:
         first_stage = min(definition.verification, key=lambda stage: stage.from_minutes)
@@ -161,7 +167,10 @@ def check_stages_contiguous(definition: Definition, catalogue: Catalogue) -> Ite
 
 
 def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a stage ends before its metric window is complete. Data from before the change never counts."""
+    """Warn if a verification stage ends before one of its metric checks can have collected enough data.
+
+    A check uses only data from after the change, so its minimum window plus the reporting lag must fit in the stage.
+    """
     for index, stage in enumerate(definition.verification):
         for check_index, check_step in enumerate(stage.checks):
             window_minutes = check_step.check.parameters.get("window_minutes")
@@ -200,23 +209,29 @@ def get_hold_minutes(definition: Definition) -> int:
 
 
 def estimate_run_minutes(definition: Definition, catalogue: Catalogue) -> float:
-    """Return the typical run time: steps and in-run approvals (or the declared time, if longer) plus hold time."""
+    """Return the typical run time, including the hold time for which checks must keep passing."""
     hosts = catalogue.get_hosts(definition)
     step_minutes = sum(_get_declared_seconds(step, catalogue, hosts) for step in definition.steps) / 60
     approval_minutes = sum(step.approvals.due_minutes or 0 for step in definition.steps if step.approvals)
     declared_minutes = definition.recovery.usual_minutes if definition.recovery else None
-    return max(step_minutes + approval_minutes, declared_minutes or 0) + get_hold_minutes(definition)
+    execution_minutes = max(step_minutes + approval_minutes, declared_minutes or 0)
+    return execution_minutes + get_hold_minutes(definition)
 
 
 def _get_declared_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> float:
-    """Return the duration that the step or its provider declares. An assumed duration justifies no warning."""
+    """Return the typical duration that the step or its provider declares.
+
+    A manual step or check that declares none counts as 0, so that no warning is based on a guess.
+    """
     if isinstance(step, ActionStep):
         return estimate_step_seconds(step, catalogue, hosts)
     return step.usual_seconds or 0.0
 
 
 def _get_worst_case_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> float:
-    """Return the step's timeout, or its declared duration if it has none. Messages do not block the run."""
+    """Return the step's timeout, or its typical duration if it has none."""
     if isinstance(step, ActionStep) and step.is_message:
-        return step.gives_up_seconds or step.usual_seconds or 0.0
+        # A message does not block the run, so ignore the provider's default timeout.
+        explicit_timeout = step.gives_up_seconds
+        return explicit_timeout or step.usual_seconds or 0.0
     return get_step_timeout_seconds(step, catalogue, hosts) or step.usual_seconds or 0.0
