@@ -89,6 +89,8 @@ def may(person: Actor | None, permission: str, target: PermissionTarget | None =
         return ALLOWED
     if target is not None and permission in get_scoped_permissions(person, get_scope(target)):
         return ALLOWED
+
+    # The denial suggests whom to ask. Some permissions exist only organisation-wide, so their scope is empty.
     scope = get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
     return deny(_build_denial_reason(person, permission, action_label, scope))
 
@@ -150,7 +152,10 @@ def _get_granted_permissions(person: Person) -> PermissionsByObject:
 
 
 def _load_permissions(person: Person) -> PermissionsByObject:
-    """Load the permissions of the person's role groups. Nothing else counts, not even superuser status."""
+    """Return the permissions from the person's roles, keyed by the model label and ID of the object they apply to.
+
+    Only roles count. Superuser status grants nothing.
+    """
     with connection.cursor() as cursor:
         cursor.execute(GRANTED_PERMISSIONS_SQL, [person.pk, person.user_id])
         return {
@@ -181,7 +186,10 @@ def _build_denial_reason(person: Principal, permission: str, action_label: str, 
 
 
 def _suggest_contact(roles: list[RolePermissions], permission: str, scope: Scope) -> str:
-    """Name a holder of the eligible role with the fewest permissions, as that role is closest to the work."""
+    """Return a sentence that names someone who has the permission.
+
+    The role with the fewest permissions is preferred, so that a specialist is suggested before an administrator.
+    """
     eligible_roles = [role for role in roles if role.first_holder and _role_has_permission(role, permission, scope)]
     if not eligible_roles:
         return "No one has this permission yet. An administrator can grant it."

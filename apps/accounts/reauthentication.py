@@ -112,37 +112,39 @@ def get_methods(user: Any) -> ReauthenticationMethods:
     factor_types = set(Authenticator.objects.filter(user=user).values_list("type", flat=True))
     availability = {
         "password": user.has_usable_password(),
-        "code": any(factor_type != Authenticator.Type.WEBAUTHN for factor_type in factor_types),
+        "code": any(factor_type != Authenticator.Type.WEBAUTHN for factor_type in factor_types),  # a one-time code
         "credential": Authenticator.Type.WEBAUTHN in factor_types,  # a passkey
     }
-    form_fields = tuple(name for name, available in availability.items() if available)
+    local_methods = tuple(name for name, available in availability.items() if available)
+
     sso_provider = settings.SINGLE_SIGN_ON
-    if sso_provider is None or not SocialAccount.objects.filter(user=user).exists():
-        return ReauthenticationMethods(form_fields, sso_provider=None)
-    if sso_provider.supports_reauthentication:
-        return ReauthenticationMethods(form_fields, sso_provider=sso_provider)
-    if form_fields:
-        return ReauthenticationMethods(form_fields, sso_provider=None)
-    # The user's only sign-in method is a provider that never prompts for credentials again.
-    return ReauthenticationMethods(form_fields, sso_provider=None, silent_sso_provider=sso_provider)
+    if sso_provider is not None and SocialAccount.objects.filter(user=user).exists():
+        if sso_provider.supports_reauthentication:
+            return ReauthenticationMethods(local_methods, sso_provider=sso_provider)
+        if not local_methods:
+            # This provider signs users in without prompting again, so the user must first set up a local method.
+            return ReauthenticationMethods(local_methods, sso_provider=None, silent_sso_provider=sso_provider)
+    return ReauthenticationMethods(local_methods, sso_provider=None)
 
 
 def may_enrol_first_factor(request: HttpRequest) -> bool:
     """Return whether the user may set up a first passkey or authenticator app without reauthenticating.
 
-    A user whose only method is an SSO provider that never prompts again could never reauthenticate. Enrolment is
-    therefore open to an account with no password and no factor, for the reauthentication timeout after the provider
-    identified the user.
+    Some SSO providers cannot be made to prompt again, so a user with no password or second factor could never
+    reauthenticate. Such a user may enrol for a short time after signing in through SSO.
     """
-    identification = request.session.get(SSO_IDENTIFIED_KEY) or {}
-    if identification.get("user") != str(request.user.pk) or not request.user.is_authenticated:
+    sso_sign_in = request.session.get(SSO_IDENTIFIED_KEY) or {}
+    if sso_sign_in.get("user") != str(request.user.pk) or not request.user.is_authenticated:
         return False
-    is_recent = time.time() - identification["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
-    return is_recent and not get_methods(request.user).form_fields
+    is_recent = time.time() - sso_sign_in["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
+    if not is_recent:
+        return False
+    has_password_or_factor = bool(get_methods(request.user).form_fields)
+    return not has_password_or_factor
 
 
 def complete_reauthentication(request: HttpRequest, form: Any) -> None:
-    """Accept a valid form for one of the user's methods, and rotate the session key as after any sign-in."""
+    """Record a reauthentication from a valid password or second-factor form, and rotate the session key."""
     if isinstance(form, ReauthenticateForm):
         reauthenticate_by_password(request)
     else:

@@ -36,9 +36,10 @@ ORGANISATION_SCOPE = Scope()
 
 
 def get_scope(instance: Any) -> Scope:
-    """Return the scope of a service, an environment, or an object that refers to one directly or through a parent.
+    """Return the service and environment that a model instance belongs to, or else the organisation-wide scope.
 
-    Runs a query only if the object refers to just an environment or a parent, and that relation is not loaded.
+    An instance without either takes the scope of its parent, such as its incident. Following a relation that is not
+    loaded runs a query.
     """
     label = get_model_label(instance)
     service_id = getattr(instance, "service_id", None)
@@ -54,7 +55,7 @@ def get_scope(instance: Any) -> Scope:
         parent = getattr(instance, name, None)
         if parent is None:
             continue
-        if scope := get_scope(parent):
+        if scope := get_scope(parent):  # the organisation-wide scope is falsy
             return scope
     return ORGANISATION_SCOPE
 

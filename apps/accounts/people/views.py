@@ -37,7 +37,7 @@ def list_people(request: Request) -> HttpResponse:
 
 @require_GET
 def new_person(request: Request) -> HttpResponse:
-    """Show the invitation form."""
+    """Show the invitation form, prefilled with any input that was saved before reauthentication."""
     may(request.person, ADMINISTER).raise_if_denied()
     pending_form = pop_pending_form(request, reverse("accounts:create_person"))
     form = PersonForm(request.organisation, initial=_get_person_form_initial(pending_form) if pending_form else None)
@@ -155,13 +155,13 @@ def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]), save_form=False)
-    result = invite_links.copy_link(person, by=request.person)
-    if isinstance(result, PendingChange):
-        messages.info(request, f"{result.message} Select “Copy invite link” again once it is approved.")
+    url_or_pending_change = invite_links.copy_link(person, by=request.person)
+    if isinstance(url_or_pending_change, PendingChange):
+        messages.info(request, f"{url_or_pending_change.message} Select “Copy invite link” again once it is approved.")
         return redirect("accounts:person", person.pk)
     context = {
         "member": person,
-        "url": result,
+        "url": url_or_pending_change,
         "has_account": person.user is not None and invite_links.has_account(person.user),
         "expires_at": timezone.now() + timedelta(seconds=settings.PASSWORD_RESET_TIMEOUT),
     }

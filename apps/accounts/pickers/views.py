@@ -13,7 +13,8 @@ from apps.core.pickers.picker import MAX_QUERY_LENGTH, MAX_SUGGESTIONS
 
 @require_GET
 def search(request: Request, name: str) -> HttpResponse:
-    """Return the choices that match the query, limited to those the form would accept from this person."""
+    """Return autocomplete choices for the picker `name`, limited to those that its form accepts from this person."""
+    # "of" narrows the choices in a way that each picker defines.
     context_key = sanitise_input(request.GET.get("of", ""))[:MAX_QUERY_LENGTH]
     query = sanitise_input(request.GET.get("q", ""))[:MAX_QUERY_LENGTH]
     picker = get_authorised_picker(name, request.person, context_key)

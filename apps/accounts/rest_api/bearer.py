@@ -63,6 +63,8 @@ class BearerAuth(HttpBearer):
         row_security.set_tenant(api_token.organisation_id)
         if api_token.person is not None:
             mfa_policy.may_proceed(api_token.person).raise_if_denied()
+
+        # `is_read_only` marks an endpoint that uses POST but changes nothing.
         is_write = request.method not in SAFE_METHODS and not self.is_read_only
         has_write_scope = any(scope in api_token.scopes for scope in (WRITE, APPROVE, ADMIN))
         if is_write and not has_write_scope:

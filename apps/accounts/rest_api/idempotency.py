@@ -31,9 +31,9 @@ ABANDONED_AFTER = timedelta(seconds=60)  # longer than any request may hold a tr
 def idempotent(view: Callable[..., object]) -> Callable[..., object]:
     """Make a ninja view idempotent. The view returns `Status(201, schema)`, or a schema instance for 200.
 
-    The view always runs in one transaction. With the header, repeating a request replays the first response, reusing
-    the key for a different request returns 422, and a repeat while the first is in flight returns 409. Errors are not
-    stored, so a corrected request can be retried.
+    The view always runs in one transaction. With an Idempotency-Key header, repeating a request replays the first
+    response, reusing the key for a different request returns 422, and a repeat while the first is in flight returns
+    409. Errors are not stored, so a corrected request can be retried.
     """
 
     def defer_view(*args: object, **kwargs: object) -> Callable[[], object]:
@@ -85,6 +85,7 @@ def _wrap_view(
             IdempotentResponse.objects.filter(pk=claim.pk, status=None).delete()
             raise
 
+    # Django Ninja builds the operation from this signature, and the OpenAPI document is annotated from the flag.
     wrapper.__signature__ = inspect.signature(view, eval_str=True)  # type: ignore[attr-defined]
     wrapper.is_idempotent = True  # type: ignore[attr-defined]
     return wrapper
@@ -95,7 +96,8 @@ def _run_and_store(claim: IdempotentResponse, action: Callable[[], object]) -> H
     with transaction.atomic():
         response = _to_response(action())
         pending_claim = IdempotentResponse.objects.filter(pk=claim.pk, status=None)
-        body = getattr(response, "replay_body", response.content.decode())  # one-time secrets are not stored
+        # A response with a one-time secret provides a `replay_body` without it.
+        body = getattr(response, "replay_body", response.content.decode())
         updated_count = pending_claim.update(status=response.status_code, body=body)
         if not updated_count:
             raise ApplicationError(
@@ -106,7 +108,10 @@ def _run_and_store(claim: IdempotentResponse, action: Callable[[], object]) -> H
 
 
 def _claim_key(token: Token, key: str, digest: str) -> IdempotentResponse:
-    """Return our new claim on the key, or the completed one from the first call. Raises a 409 or 422 error."""
+    """Reserve the idempotency key for this request and return its row, or the row of an earlier, completed request.
+
+    Raises a 422 error if the key was used for a different request, and a 409 error if that request is still running.
+    """
     new_claim = IdempotentResponse(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
     IdempotentResponse.objects.bulk_create([new_claim], ignore_conflicts=True)
     stored_claim = IdempotentResponse.objects.filter(token=token, key=key).first()
@@ -147,7 +152,7 @@ def _get_key(request: HttpRequest) -> str | None:
 def _hash_request(request: HttpRequest) -> str:
     """Return a digest of the request's method, URL and body, to detect a key that is reused for another request."""
     _, separator, query = request.get_full_path().partition("?")
-    # A renamed endpoint has the same `released_path` under its old and its new URL.
+    # `released_path` is the same for the old and the new URL of a renamed endpoint, so a retry matches on either.
     path = escape_uri_path(getattr(request, "released_path", request.path))
     digest = hashlib.sha256(f"{request.method} {path}{separator}{query}\n".encode())
     try:

@@ -42,4 +42,5 @@ def paginate_history(
     page = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
     first_page_url = update_query_string(request, after="") if request.GET.get("after") else ""
     next_page_url = update_query_string(request, after=page.next_cursor) if page.next_cursor else ""
+    # Keyset cursors only lead forward, so the link back goes to the first page.
     return ListPage(page.rows, previous_url=first_page_url, next_url=next_page_url)

@@ -55,6 +55,7 @@ def _find_visible(
     )
     try:
         queryset = filter_visible_to(queryset.filter(**lookup), viewer)
-        return queryset.get() if "pk" in lookup else queryset.first()  # get() avoids the ORM's costly ordering
+        # A primary key matches at most one row, so get() can skip the ordering that first() adds.
+        return queryset.get() if "pk" in lookup else queryset.first()
     except (ObjectDoesNotExist, ValidationError, ValueError):
         return None

@@ -67,6 +67,8 @@ def authenticate(raw_token: str, request: HttpRequest) -> Token | None:
         )
     if hmac.compare_digest(token.secret_hash, hash_secret(secret)):
         return token if is_valid(token) else None
+
+    # The token exists but the secret is wrong. Count that against the token's and the IP address's limits.
     attempt_counter.increment(guess_counter_key, GUESS_WINDOW)
     _count_failure(request)
     return None
@@ -110,7 +112,8 @@ def _find_by_prefix(prefix: str) -> Token | None:
     except Token.DoesNotExist:
         return None
     if token.person is not None:
-        token.person.organisation = token.organisation  # the database guarantees they match
+        # The database guarantees that both have the same organisation, so share it to save a query.
+        token.person.organisation = token.organisation
     return token
 
 

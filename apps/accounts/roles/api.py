@@ -127,11 +127,11 @@ def change_role(request: Request, slug: str, body: RoleChange) -> ChangedRoleRes
 def set_grant(request: Request, slug: str, body: RoleGrantChange) -> ChangedRoleResponse:
     """The scope is a service or one of its environments."""
     role = _get_role_for_update(request, slug)
-    target: Model = rest_api.resolve_reference(
-        apps.get_model(SERVICE_LABEL), request, "service", slug__or_former=body.service
-    )
+    service_model = apps.get_model(SERVICE_LABEL)
+    service: Model = rest_api.resolve_reference(service_model, request, "service", slug__or_former=body.service)
+    target = service
     if body.environment is not None:
-        environments = apps.get_model(ENVIRONMENT_LABEL).objects.filter(service=target)
+        environments = apps.get_model(ENVIRONMENT_LABEL).objects.filter(service=service)
         target = rest_api.resolve_reference(environments, request, "environment", name__or_former=body.environment)
     changes.set_grant(role, target, permission_codes=body.permissions, by=rest_api.require_person(request))
     return _reload_changed_role(request, role)

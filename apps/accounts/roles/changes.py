@@ -65,7 +65,7 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
     role = _lock_role(role)
     requested_permissions = set(_clean_permissions(permission_codes, ALL_PERMISSIONS))
     added_permissions = requested_permissions - set(role.permission_codes)
-    gained_permissions = _get_effective_gain(role, added_permissions)
+    gained_permissions = _get_effective_gain(role, added_permissions)  # empty if no one can use the role
 
     arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(permission_codes)}
     change = SensitiveChange(
@@ -91,6 +91,7 @@ def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable[str], by: Person | System) -> Role:
+    """Save the role's name, duties and organisation-wide permissions, and record the change in the audit log."""
     old_name = role.name
     old_permissions = set(role.permission_codes)
     role.name = name.strip()
@@ -104,6 +105,7 @@ def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable
         _require_other_admin_role(role)
     role.save(update_fields=["name", "duties", "permission_codes"])
     grants.sync_permissions([role])
+    permission_labels = _format_permissions(role.permission_codes)
     record_event(
         ROLE_CHANGED,
         role,
@@ -112,7 +114,7 @@ def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable
         before=old_name,
         gained=sorted(gained_permissions),
         lost=sorted(lost_permissions),
-        deeds=_format_permissions(role.permission_codes),
+        deeds=permission_labels,
     )
     return role
 
@@ -134,9 +136,11 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
     requested_permissions = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
     added_permissions = set(requested_permissions) - set(current_permissions)
     reject_self_escalation(by, role, added_permissions)
-    # A permission that the role already has organisation-wide is not a gain.
+    # Only what people would really gain needs approval: nothing for an unused role, and no permission that the role
+    # already has organisation-wide.
     gained_permissions = _get_effective_gain(role, added_permissions - set(role.permission_codes))
 
+    # `apply_approved_grant` receives these arguments once the change is approved.
     arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(permission_codes)}
     change = SensitiveChange(
         action="role.grant",
@@ -155,7 +159,7 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     """Set the scoped permissions after a second person has approved them."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
-    scope_field = arguments["place"]
+    scope_field = arguments["place"]  # "service" or "environment"
     target_model = apps.get_model(SERVICE_LABEL if scope_field == "service" else ENVIRONMENT_LABEL)
     target = target_model.objects.filter(pk=arguments["id"], organisation_id=by.organisation_id).first()
     if target is None:
@@ -176,13 +180,14 @@ def _apply_grant(
     elif existing_grant:
         existing_grant.delete()
     grants.sync_permissions([role])
+    permission_labels = _format_permissions(grant.permission_codes)
     record_event(
         ROLE_GRANT_CHANGED,
         role,
         by=by,
         name=role.name,
         place=str(target),
-        deeds=_format_permissions(grant.permission_codes),
+        deeds=permission_labels,
         had=sorted(old_permissions),
         lost=sorted(old_permissions - set(grant.permission_codes)),
     )
@@ -191,7 +196,7 @@ def _apply_grant(
 
 @transaction.atomic
 def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System) -> Role:
-    """Set the ordered substitutes who fill the role's approver slot if its holders do not respond in time.
+    """Set the role's ordered substitutes, who may approve in its place if its members do not respond in time.
 
     An empty list removes them all. Existing approval requests keep their original substitutes. Adding a substitute
     needs a second person's approval.
@@ -212,6 +217,7 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
         reject_self_escalation(by, role, role_permissions, self_assigning=True)
 
     added_names = " and ".join(person.name for person in added_people)
+    # Removing or reordering substitutes affects no permissions, so it needs no second approval.
     affected_permissions = frozenset(role_permissions) if added_people else frozenset()
     arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
     change = SensitiveChange(
@@ -254,7 +260,7 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
 
 
 def _get_effective_gain(role: Role, permission_codes: Iterable[str]) -> frozenset[str]:
-    """Return the given permissions, or none if the role has no holders, group mappings or substitutes."""
+    """Return the permissions that people would gain if these were added to the role: none, if no one can use it."""
     referencing_models = (RoleAssignment, GroupMapping, Substitute)
     is_in_use = any(model.objects.filter(role=role).exists() for model in referencing_models)
     return frozenset(permission_codes) if is_in_use else frozenset()
@@ -278,9 +284,11 @@ def _lock_role(role: Role) -> Role:
 
 
 def _clean_permissions(permission_codes: Iterable[str], allowed: frozenset[str]) -> list[str]:
+    """Return the codes sorted and deduplicated. Raises `InvalidInputError` for one that is not in `allowed`."""
     requested_permissions = set(permission_codes)
     if invalid_permissions := sorted(requested_permissions - allowed):
         permission = invalid_permissions[0]
+        # A valid permission is disallowed only in a grant for a single service or environment.
         problem = "can only be granted organisation-wide" if permission in ALL_PERMISSIONS else "is not a permission"
         raise InvalidInputError(f"rights: {permission!r} {problem}.", field="rights")
     return sorted(requested_permissions)

@@ -86,7 +86,7 @@ def sync_roles(person: Person, *, groups: frozenset[str] | None) -> None:
     """
     mappings = GroupMapping.objects.filter(organisation=person.organisation_id, provider=PROVIDER)
     if groups is None:
-        if mappings.exists():
+        if mappings.exists():  # record that the mapped roles could not be synchronised
             record_event(GROUP_CLAIM_OVERAGE, person, by=SYSTEM, name=person.name)
         return
     desired_roles = {

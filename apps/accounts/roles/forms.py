@@ -60,6 +60,7 @@ class SubstitutesForm(forms.Form):
     """The ordered substitutes of a role."""
 
     def __init__(self, role: Role, person: Person, data: QueryDict | None = None) -> None:
+        """Add one person picker for each backup approver position, prefilled with the role's current backups."""
         super().__init__(data, auto_id="substitutes_%s")
         people_picker = get_picker("people", person)
         substitute_ids = list(role.substitutes.values_list("person_id", flat=True))

@@ -36,13 +36,15 @@ class RoleOverview(NamedTuple):
 
 
 def build_overview(viewer: Person) -> RoleOverview:
-    """Split the roles into those that have or need members and the unused ones, and collect all staffing gaps."""
+    """Split the roles into used and unused ones, and list their staffing problems, such as a missing backup.
+
+    A role is used if it has members, or if an approval rule or a playbook requires it.
+    """
     all_staffing = _list_role_staffing(viewer)
-    return RoleOverview(
-        held=[staffing for staffing in all_staffing if staffing.holders or staffing.is_needed],
-        vacant=[staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed],
-        gaps=[(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps],
-    )
+    used = [staffing for staffing in all_staffing if staffing.holders or staffing.is_needed]
+    unused = [staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed]
+    gaps = [(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps]
+    return RoleOverview(held=used, vacant=unused, gaps=gaps)
 
 
 def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:

@@ -66,7 +66,10 @@ def list_requirements(viewer: Person) -> list[RoleRequirement]:
 def assess_staffing(
     roles: Iterable[Role], people: Iterable[Holder], requirements: Sequence[RoleRequirement]
 ) -> list[RoleStaffing]:
-    """Return the staffing of each role. The roles must have `prefetched_substitutes` prefetched."""
+    """Return each role's members, backup approvers and staffing problems, such as a required role without members.
+
+    The roles must have `prefetched_substitutes`.
+    """
     roles_by_slug = {role.slug: role for role in roles}
     holders_by_role: dict[UUID, list[Holder]] = defaultdict(list)
     for person in people:
@@ -88,7 +91,11 @@ def assess_staffing(
 def _assess_role(
     role: Any, holders: Sequence[Holder], requirements: Sequence[RoleRequirement], filled_slugs: set[str]
 ) -> RoleStaffing:
-    """Check a role against the requirements that name it. `filled_slugs` are the roles with at least one holder."""
+    """Return a role's members, backup approvers and staffing problems (`gaps`).
+
+    `requirements` name this role, and each has a rule or a playbook as its `source`. `filled_slugs` are the roles with
+    at least one member.
+    """
     sources = sorted({requirement.source for requirement in requirements})
     substitutes = [substitute.person for substitute in role.prefetched_substitutes if substitute.person.active]
     staffing = RoleStaffing(role, holders, substitutes, sources)

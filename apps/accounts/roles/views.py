@@ -98,6 +98,7 @@ def _get_role_for_update(request: Request, slug: str) -> Role:
 
 
 def _render_role(request: Request, role: Role, *, status: int = 200, **bound_forms: object) -> HttpResponse:
+    """Render the role's page. `bound_forms` replace the default forms of the same name, to show their errors."""
     context = pages.build_role_context(role, request.person)
     if context["may_administer"]:
         initial = {"name": role.name, "duties": role.duties, "permission_codes": role.permission_codes}

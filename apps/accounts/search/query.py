@@ -50,8 +50,8 @@ class SearchQuery:
 
     @property
     def reference(self) -> Reference | None:
-        """The reference that the whole query spells, if any."""
-        if self.has_version:
+        """The record reference, such as RB-7, if the whole query is one."""
+        if self.has_version:  # a version number is not a record number
             return None
         match = REFERENCE_RE.fullmatch(normalise_name(self.text))
         if match is None:
@@ -69,7 +69,7 @@ class SearchQuery:
         if not self.terms:
             return Value(False)
         expressions = [F(column) if isinstance(column, str) else column for column in columns]
-        folded_columns = [FoldedText(expression) for expression in expressions]
+        folded_columns = [FoldedText(expression) for expression in expressions]  # lowercase, without accents
         joined_text = Func(Value(" "), *folded_columns, function="concat_ws", output_field=CharField())
         like_patterns = [f"%{term}%" for term in self.terms]  # terms contain no wildcards
         return ContainsAll(joined_text, Value(like_patterns))
@@ -87,7 +87,7 @@ def parse_query(text: str) -> SearchQuery:
         raise InvalidInputError(QUERY_TOO_LONG_MESSAGE, field="q")
     terms = []
     for word in TERM_RE.findall(fold_text(text)):
-        term = word.removeprefix("v") if VERSION_RE.fullmatch(word) else word
+        term = word.removeprefix("v") if VERSION_RE.fullmatch(word) else word  # so that "v1.2" also finds "1.2"
         if term not in terms:
             terms.append(term)
     return SearchQuery(sanitise_input(text), tuple(terms))

@@ -69,11 +69,12 @@ def search(viewer: Principal, query: SearchQuery, *, kind: str = "", limit: int 
     for result_kind in ResultKind:
         if kind and kind != result_kind:
             continue
-        source, has_suggestions = _sources[result_kind]
+        find_results, has_suggestions = _sources[result_kind]
+        # Some kinds offer default results while the search box is empty.
         shows_suggestions = has_suggestions and not query.text
         if not query.terms and not shows_suggestions:
             continue
-        results = source(viewer, query, limit + 1)  # one extra, to detect that there are more
+        results = find_results(viewer, query, limit + 1)  # one extra, to detect that there are more
         if results:
             groups.append(ResultGroup(result_kind, results[:limit], has_more=len(results) > limit))
     return sorted(groups, key=lambda group: _is_exact_match(group.results[0], query), reverse=True)
