@@ -53,6 +53,7 @@ class AccountsConfig(AppConfig):
         register_change_handler("role.substitutes", changes.apply_approved_substitutes)
         register_change_handler("group.map", directory_groups.apply_approved_mapping)
 
+        # Periodic tasks: `due` lists the querysets that tell the scheduler whether there is work to do.
         register_periodic_task(
             "audit failed sign-ins", audit.record_queued_failures, interval_seconds=2, due=[FailedSignIn.objects.all]
         )

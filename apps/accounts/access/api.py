@@ -157,7 +157,7 @@ def create_group_mapping(
     mapping = directory_groups.add_mapping(
         request.organisation, group=body.group, role=role, by=rest_api.get_actor(request)
     )
-    if mapping is None:
+    if mapping is None:  # not created until another user approves it
         pending_changes = rest_api.PendingChangeSummary.list_for(request.organisation)
         return Status(202, rest_api.PendingChangesResponse(waits_for=pending_changes))
     return Status(201, GroupMappingResponse.from_model(mapping))

@@ -56,7 +56,7 @@ class ServiceTokenForm(TokenForm):
         }
         cast(forms.MultipleChoiceField, self.fields["scopes"]).choices = list(scope_labels.items())
         self.fields["scopes"].initial = ["read", "write"]
-        self.fields["days"].help_text = ""
+        self.fields["days"].help_text = ""  # the inherited text is about the approve scope, which is not offered here
 
 
 class MappingForm(forms.Form):

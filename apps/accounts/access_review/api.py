@@ -56,6 +56,7 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> Acc
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
     entries = list_access_entries(request.organisation)
     status = confirmation.get_review_status(request.organisation)
+    # `listing` declares the pagination parameters; paginate_list() reads them from the request.
     page = rest_api.paginate_list(request, entries, render=AccessReviewPerson.from_entry)
     return AccessReviewResponse(
         quarter=status.quarter,

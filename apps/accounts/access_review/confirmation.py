@@ -55,7 +55,8 @@ def get_review_status(organisation: Organisation) -> ReviewStatus:
     has_recent_review = latest_review is not None and latest_review.quarter in {previous_quarter, current_quarter}
     is_up_to_date = is_new_organisation or has_recent_review
 
-    next_quarter_start = _get_quarter_start(quarter_start + timedelta(days=100))  # a quarter has at most 92 days
+    day_in_next_quarter = quarter_start + timedelta(days=100)  # a quarter has at most 92 days
+    next_quarter_start = _get_quarter_start(day_in_next_quarter)
     return ReviewStatus(
         quarter=current_quarter,
         ends_on=next_quarter_start - timedelta(days=1),
@@ -97,6 +98,7 @@ def confirm(organisation: Organisation, *, reviewed_digest: str, by: Person) -> 
         person=by,
         people=[AccessReviewPerson.from_entry(entry).to_stored_json() for entry in entries],
     )
+    # The audit event stores the digest under the legacy key `seal`.
     record_event(ACCESS_REVIEWED, review, by=by, quarter=review.quarter, people=len(entries), seal=reviewed_digest)
     return review
 

@@ -9,8 +9,11 @@ from apps.core.exceptions import PermissionResult
 
 
 def may_read_audit_log(request: Request) -> PermissionResult:
-    """Check whether the requester may read the audit log. It is one hash chain, so access is all or nothing."""
-    actor = getattr(request, "actor", None) or request.person
+    """Check that the requester may view both general and internal data, which reading the audit log requires.
+
+    The log is a single hash chain, so access to only part of it cannot be granted.
+    """
+    actor = getattr(request, "actor", None) or request.person  # API token authentication sets `actor`
     view_permission = may(actor, SEE)
     if not view_permission:
         return view_permission

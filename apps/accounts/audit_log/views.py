@@ -21,7 +21,8 @@ MAX_SEARCH_WORDS = 8
 def audit_log_page(request: Request) -> HttpResponse:
     """Show the audit log, latest first and paginated. `?q=` searches the text; `?actor=` and `?kind=` filter it."""
     may_read_audit_log(request).raise_if_denied()
-    before_seq = entries.parse_int_param(request, "before", 0, entries.MAX_SEQ)
+    # An event's `seq` is its position in the log. `?before=` is the pagination cursor, and 0 means the first page.
+    before_seq = entries.parse_int_param(request, "before", default=0, maximum=entries.MAX_SEQ)
     filters = {name: _get_filter_value(request, name) for name in ("q", "actor", "kind")}
     events = Event.objects.filter(organisation=request.organisation, seq__isnull=False)
     events = _apply_filters(events, filters)
@@ -36,10 +37,10 @@ def audit_log_page(request: Request) -> HttpResponse:
         page_events = page_events[:PAGE_SIZE]
         next_page_url = _build_query_string(request, before=str(page_events[-1].seq))
 
-    report = daily_check.load_latest_report()
+    integrity_report = daily_check.load_latest_report()
     verification = None
-    if report and report.records:
-        verification = report.for_organisation(request.organisation)
+    if integrity_report and integrity_report.records:  # omit a check that had nothing to verify
+        verification = integrity_report.for_organisation(request.organisation)
     context: dict[str, object] = {
         "verification": verification,
         "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events],
@@ -66,6 +67,7 @@ def _apply_filters(events: EventQuerySet, filters: dict[str, str]) -> EventQuery
 
 
 def _build_query_string(request: HttpRequest, before: str) -> str:
+    """Return the current query string with a new `before` cursor. An empty cursor links to the first page."""
     params = request.GET.copy()
     params.pop("before", None)
     if before:

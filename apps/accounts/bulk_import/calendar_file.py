@@ -97,7 +97,7 @@ def parse_calendar(text: str, today: date, max_rows: int = 1000) -> Table:
 def _iter_events(text: str) -> Iterator[CalendarEvent]:
     """Yield each VEVENT with its own properties. METHOD:CANCEL marks the events that follow it as cancelled."""
     event = None
-    nesting_depth = 0  # a nested VALARM has separate properties
+    nesting_depth = 0  # above 0 inside a subcomponent such as VALARM, whose properties are ignored
     is_cancellation = False
     for line in _iter_content_lines(text):
         if line.name == "BEGIN" and line.value.upper() == "VEVENT":
@@ -105,7 +105,7 @@ def _iter_events(text: str) -> Iterator[CalendarEvent]:
             if is_cancellation:
                 event.properties["STATUS"] = ["CANCELLED"]
             nesting_depth = 0
-        elif event is None:
+        elif event is None:  # a calendar-level line, outside any event
             if line.name == "METHOD":
                 is_cancellation = line.value.upper() == "CANCEL"
         elif line.name == "END" and line.value.upper() == "VEVENT":
@@ -117,13 +117,14 @@ def _iter_events(text: str) -> Iterator[CalendarEvent]:
             nesting_depth -= 1
         elif nesting_depth == 0:
             event.properties.setdefault(line.name, []).append(line.value)
-            event.changes_future_occurrences |= line.changes_future_occurrences
+            if line.changes_future_occurrences:
+                event.changes_future_occurrences = True
     if event is not None:
         raise ParseError(f"The event on line {event.line_number} is incomplete. Export the calendar again.")
 
 
 def _iter_content_lines(text: str) -> Iterator[ContentLine]:
-    """Yield the well-formed lines and skip the others."""
+    """Yield each well-formed iCalendar `NAME:value` line. A folded line is one that is wrapped over several lines."""
     from icalendar.parser import Contentline  # slow to import
 
     next_line_number = 1
@@ -143,7 +144,11 @@ def _iter_content_lines(text: str) -> Iterator[ContentLine]:
 def _build_event_rows(
     event: CalendarEvent, overrides: Mapping[str, Sequence[CalendarEvent]], today: date
 ) -> Sequence[Row]:
-    """Return a row for each occurrence of the event, or a single row that says why it has none."""
+    """Return a row for each occurrence of the event, or a single row that says why it has none.
+
+    An override is an event with a RECURRENCE-ID, which replaces one occurrence of a recurring event. `overrides` groups
+    them by the recurring event's UID.
+    """
     start = event.get("DTSTART") or event.get("RECURRENCE-ID")
     iso_start = re.sub(r"^(\d{4})(\d{2})(\d{2})", r"\1-\2-\3", start)  # 20260403 becomes 2026-04-03
     cells = {"day": iso_start, "name": event.name}
@@ -151,20 +156,20 @@ def _build_event_rows(
         return [Row(event.line_number, cells, skip_reason="The event is cancelled.")]
     try:
         first_day = _parse_day(start)
-        days_after_start = timedelta(days=_count_days(event, first_day) - 1)
-        earliest_start = today - days_after_start  # includes an occurrence that is still in progress
-        days = _list_occurrences(event, first_day, earliest_start, today)
+        last_day_offset = timedelta(days=_count_days(event, first_day) - 1)
+        earliest_start = today - last_day_offset  # includes an occurrence that is still in progress
+        start_days = _list_occurrences(event, first_day, earliest_start, today)
         is_override = bool(event.get("RECURRENCE-ID"))
         own_overrides = () if is_override else overrides.get(event.get("UID"), ())
         exclusions = _find_exclusions(event, own_overrides)
     except ParseError as error:
-        return [Row(event.line_number, cells, str(error))]
-    if not days:
+        return [Row(event.line_number, cells, error=str(error))]
+    if not start_days:
         return [Row(event.line_number, cells, skip_reason="The recurring event has no upcoming dates.")]
 
     rows = []
-    for day in days:
-        last_day = str(day + days_after_start) if days_after_start else ""
+    for day in start_days:
+        last_day = str(day + last_day_offset) if last_day_offset else ""  # blank for a one-day event
         occurrence_cells = {"day": str(day), "until": last_day, "name": event.name}
         if status := event.get("STATUS"):
             occurrence_cells["status"] = status.lower()
@@ -205,7 +210,10 @@ def _count_days(event: CalendarEvent, first_day: date) -> int:
 
 
 def _list_occurrences(event: CalendarEvent, first_day: date, earliest: date, today: date) -> list[date]:
-    """Return the start date of each occurrence, including excluded ones. Raises ParseError."""
+    """Return the start dates from the event's recurrence rule (RRULE) and extra dates (RDATE). Raises ParseError.
+
+    The rule is expanded from `earliest`, for up to RECURRENCE_YEARS calendar years. The caller applies exclusions.
+    """
     if event.get("EXRULE") or len(event.properties.get("RRULE", ())) > 1:
         raise ParseError("Events with several recurrence rules are not supported. Add each date as a separate event.")
     days = [first_day]
@@ -217,7 +225,10 @@ def _list_occurrences(event: CalendarEvent, first_day: date, earliest: date, tod
 
 
 def _find_exclusions(event: CalendarEvent, overrides: Sequence[CalendarEvent]) -> dict[date, str]:
-    """Return the skip reason for each occurrence that is excluded or replaced. Raises ParseError."""
+    """Return the skip reason for each date on which a recurring event does not apply. Raises ParseError.
+
+    `overrides` are the events that each replace one of its occurrences.
+    """
     if any(candidate.changes_future_occurrences for candidate in (event, *overrides)):
         raise ParseError("Changes to all future occurrences are not supported. Add each date as a separate event.")
     exclusions = dict.fromkeys(event.list_dates("EXDATE"), "This date is excluded from the recurring event.")

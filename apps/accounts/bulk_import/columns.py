@@ -58,7 +58,7 @@ class Column:
 
     @cached_property
     def ranks(self) -> dict[str, int]:
-        """The rank of each normalised heading. The lowest is preferred."""
+        """Each accepted heading's rank, 0 being best. The column's name is first, unless `aliases` positions it."""
         headings = [*self.aliases, *self.ambiguous_aliases]
         if self.name not in self.aliases:
             headings.insert(0, self.name)
@@ -105,17 +105,21 @@ def select_positions(
 def _select_column_positions(
     column: Column, matches: Sequence[HeadingMatch], rows: Sequence[Sequence[str]]
 ) -> list[int]:
-    """Return the positions to read for a column, from the headings that match it, which are sorted best first."""
-    suitable = [match.position for match in matches if _is_suitable(column, match.position, rows)]
-    unambiguous = [match.position for match in matches if not column.is_ambiguous(match.rank)]
+    """Choose which of the file's columns supply an import column, and return their positions.
+
+    `matches` are the matching headings, best first. An ambiguous heading could also mean something else, so it is used
+    only if its cells are mostly valid for the import column.
+    """
+    with_valid_cells = [match.position for match in matches if _is_suitable(column, match.position, rows)]
+    with_unambiguous_heading = [match.position for match in matches if not column.is_ambiguous(match.rank)]
     if column.selection is Selection.ALL:
-        return list(dict.fromkeys(unambiguous + suitable))  # deduplicated, in order
-    if not suitable:
-        return unambiguous[:1]  # an unsuitable column is still read, to report its errors
-    if column.selection is Selection.FIRST_VALUE:
-        first_filled = {_find_first_filled_position(row, suitable) for row in rows}
-        return [position for position in suitable if position in first_filled]
-    return suitable[:1]
+        return list(dict.fromkeys(with_unambiguous_heading + with_valid_cells))  # deduplicated, in order
+    if not with_valid_cells:
+        return with_unambiguous_heading[:1]  # read the best match anyway, to report its errors
+    if column.selection is Selection.FIRST_VALUE:  # each row uses its first non-empty cell
+        used_positions = {_find_first_filled_position(row, with_valid_cells) for row in rows}
+        return [position for position in with_valid_cells if position in used_positions]
+    return with_valid_cells[:1]
 
 
 def _find_first_filled_position(row: Sequence[str], positions: Sequence[int]) -> int | None:
@@ -137,21 +141,24 @@ def normalise_heading(heading: str) -> str:
 
 
 def _match_headings(headings: Sequence[str], columns: Sequence[Column]) -> list[list[HeadingMatch]]:
-    """Return the headings that match each column, best first. Some columns allow a time zone in the heading."""
-    has_zones = any(column.has_zone for column in columns)
-    matches: list[list[HeadingMatch]] = [[] for _ in columns]
+    """Return one list of matching headings per column, best first.
+
+    A column with `has_zone` also matches a heading that includes a time zone, such as `deployed_at_utc`.
+    """
+    any_column_has_zone = any(column.has_zone for column in columns)
+    matches_per_column: list[list[HeadingMatch]] = [[] for _ in columns]
     for position, heading in enumerate(headings):
         if not heading or len(heading) > MAX_HEADING_LENGTH:
             continue
-        key = normalise_heading(heading)
-        key_without_zone = normalise_heading(split_zone(heading).label) if has_zones else key
-        for column, column_matches in zip(columns, matches, strict=True):
-            rank = column.ranks.get(key)
+        name = normalise_heading(heading)
+        name_without_zone = normalise_heading(split_zone(heading).label) if any_column_has_zone else name
+        for column, matches in zip(columns, matches_per_column, strict=True):
+            rank = column.ranks.get(name)  # None if the column does not accept this heading
             if rank is None and column.has_zone:
-                rank = column.ranks.get(key_without_zone)
+                rank = column.ranks.get(name_without_zone)
             if rank is not None:
-                column_matches.append(HeadingMatch(rank, position))
-    return [sorted(column_matches) for column_matches in matches]
+                matches.append(HeadingMatch(rank, position))
+    return [sorted(matches) for matches in matches_per_column]
 
 
 def _is_suitable(column: Column, position: int, rows: Sequence[Sequence[str]]) -> bool:

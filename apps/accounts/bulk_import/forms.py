@@ -38,9 +38,11 @@ class ImportForm(forms.Form):
         files: MultiValueDict[str, UploadedFile] | None,
         initial: Mapping[str, object],
     ) -> None:
+        """Adapt the file types and option fields to the importer `kind`."""
         super().__init__(data, files, initial=dict(initial))
         if self.is_bound:
-            # `dates` is the date order (day or month first). A submit button named `order` overrides it.
+            # The hidden `dates` field stores whether the day or the month comes first in the imported dates.
+            # The user changes it by clicking a submit button named `order`.
             self.data = cast(QueryDict, self.data).copy()
             self.data["dates"] = self.data.get("order") or self.data.get("dates", "")
 
@@ -89,7 +91,7 @@ class ImportConfirmationForm(forms.Form):
     previewed_digest = forms.CharField(strip=False)
 
     def confirms(self, preview: ImportPreview) -> bool:
-        """Return whether the user confirmed exactly this preview. Edited text is previewed again first."""
+        """Return whether the user chose to import, there are new rows, and the data is unchanged since the preview."""
         if not self.is_valid() or self.cleaned_data["import_action"] != "import":
             return False
         return bool(preview.new_rows) and self.cleaned_data["previewed_digest"] == preview.digest

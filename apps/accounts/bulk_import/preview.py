@@ -91,6 +91,8 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
         raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
     rows = _check_rows(importer, context, table)
     notes = [decoding_note, *table.notes]
+
+    # A date such as 03/04/2026 is ambiguous. If the table reveals whether the day or month is first, parse it again.
     has_ambiguous_dates = any(checked_row.has_ambiguous_date for checked_row in rows)
     date_order = _detect_date_order(table) if has_ambiguous_dates else ""
     if date_order:
@@ -102,9 +104,10 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
 
 
 def apply_import(preview: ImportPreview, context: ImportContext) -> str:
-    """Save the new rows and return the follow-up message. An ApplicationError reports how many were saved.
+    """Save the new rows and return the importer's message for the user.
 
-    Rows are saved in batches, because one long transaction would block every approval and freeze in the organisation.
+    Each batch has its own transaction, because a long one would block the organisation's approvals and deployment
+    freezes. If a batch fails, the earlier ones stay saved and the ApplicationError says how many rows they had.
     """
     importer = preview.importer
     values = [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry]
@@ -157,7 +160,8 @@ def _check_row(row: Row, parse_row: RowParser, first_line_by_key: dict[Hashable,
     if row.error:
         return CheckedRow(row, error=row.error)
     entry = parse_row(row)
-    if entry.skip_reason:  # does not claim its key: a cancelled deployment may be followed by a successful one
+    if entry.skip_reason:
+        # Do not record the key, so that a later row with it (such as a retry of a cancelled deployment) is imported.
         return CheckedRow(row, entry)
     if entry.key in first_line_by_key:
         return CheckedRow(row, replace(entry, skip_reason=f"Duplicate of line {first_line_by_key[entry.key]}."))

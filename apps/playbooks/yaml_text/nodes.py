@@ -117,7 +117,7 @@ class _NodeConverter:
     def _enforce_limits(self, value: object, path: str, depth: int) -> None:
         self.value_count += 1
         if isinstance(value, (str, dict)):
-            self.character_count += len(value)
+            self.character_count += len(value)  # an estimate of the size: a mapping counts one per entry
         if depth > MAX_DEPTH:
             raise InvalidPlaybookError([Problem(f"is nested more than {MAX_DEPTH} levels deep", path[:200])])
         if self.value_count > MAX_VALUES or self.character_count > MAX_PLAYBOOK_BYTES:
@@ -163,13 +163,16 @@ def get_parent_path(path: str) -> str:
 
 def build_source_map(root: Node) -> SourceMap:
     """Return the source position of every node under `root`."""
-    if root.line is None:
+    if root.line is None:  # the nodes were not parsed from text
         return EMPTY_SOURCE_MAP
     return SourceMap(dict(_iter_positions(root)))
 
 
 def _iter_positions(node: Node, indent: int = 1) -> Iterator[tuple[str, SourcePosition]]:
-    """Yield the path and position of each node. A block that starts below its key gets the key's position."""
+    """Yield the path and source position of `node` and its descendants.
+
+    A value that starts on a line below its key is reported at the key. `indent` is the column of that key.
+    """
     line = node.line or 1
     column = node.column or 1
     starts_below_key = node.key_line and node.key_line != line
@@ -181,9 +184,9 @@ def _iter_positions(node: Node, indent: int = 1) -> Iterator[tuple[str, SourcePo
     is_root = not node.path
     if isinstance(node.value, dict):
         for name, child in node.value.items():
-            yield from _iter_positions(child, column)
+            yield from _iter_positions(child, indent=column)
             if is_root and name in FIELD_ALIASES:  # also locate the field under its canonical name
                 yield FIELD_ALIASES[name], SourcePosition(child.key_line or line, column)
     elif isinstance(node.value, list):
         for child in node.value:
-            yield from _iter_positions(child, column)
+            yield from _iter_positions(child, indent=column)

@@ -20,7 +20,10 @@ BEFORE_COMMENT_RE = re.compile(f"[{UNICODE_SPACES}]+(?=#)")
 
 
 def strip_code_fences(text: str) -> str:
-    """Blank out the lines around a single fenced block, keeping line numbers. Return any other text unchanged."""
+    """Return the YAML inside a pasted Markdown code block, blanking the other lines to preserve line numbers.
+
+    The text is unchanged unless it has exactly one code block, preceded only by blank lines and `#` comments.
+    """
     lines = text.split("\n")
     fences = [index for index, line in enumerate(lines) if FENCE_RE.fullmatch(line)]
     if len(fences) != 2:

@@ -87,7 +87,7 @@ def _parse_with_space_fallback(text: str) -> Node:
 
 def _parse_document(text: str) -> Node:
     """Parse with libyaml (about 40 times faster), falling back to pure Python for precise error messages."""
-    if not LIBYAML_UNSAFE_RE.search(text):
+    if not LIBYAML_UNSAFE_RE.search(text):  # libyaml misreads some invisible characters and document markers
         with suppress(YAMLError):
             return _NodeBuilder(YAML(typ="safe").parse(text)).build()
     return parse_pure_python(text)
@@ -99,7 +99,10 @@ def parse_pure_python(text: str) -> Node:
 
 
 def _is_broken_by_spaces(root: Node) -> bool:
-    """Return True if the root is not a mapping, or any key contains a Unicode space."""
+    """Return whether Unicode spaces, which YAML reads as ordinary text, appear to have broken the structure.
+
+    The symptoms are a key that contains such a space, or a root that is not a mapping.
+    """
     stack = [root]
     while stack:
         value = stack.pop().value
@@ -122,7 +125,8 @@ def _iter_events(text: str) -> Iterator[Event]:
         raise
     except Exception as error:  # invalid escapes and characters raise various built-in exceptions
         message = "Invalid YAML: unsupported character or escape sequence."
-        raise InvalidPlaybookError([Problem(message, "", *_locate_error(error, text))]) from error
+        line, column = _locate_error(error, text)
+        raise InvalidPlaybookError([Problem(message, line=line, column=column)]) from error
 
 
 def _describe_syntax_error(error: MarkedYAMLError, text: str) -> Problem:
@@ -133,30 +137,31 @@ def _describe_syntax_error(error: MarkedYAMLError, text: str) -> Problem:
         return Problem(message)
     character = text[mark.index : mark.index + 1]  # empty at the end of the text
     line_prefix = text[mark.index - mark.column : mark.index]
-    is_line_start = not character or not line_prefix.strip()
+    is_line_start_or_eof = not character or not line_prefix.strip()
 
-    # A scanner error can be caused by a token that starts on an earlier line.
+    # The scanner can fail several lines after the faulty token began. Its `context_mark` is where that token starts.
     token_start = error.context_mark if isinstance(error, ScannerError) else None
-    earlier_token = token_start if token_start and token_start.line < mark.line else None
+    multiline_start = token_start if token_start and token_start.line < mark.line else None
     if character == "\t":
         message = "YAML does not allow a tab here. Replace it with spaces."
-    elif earlier_token and text[earlier_token.index] in "\"'":
-        if is_line_start:
-            mark = earlier_token
+    elif multiline_start and text[multiline_start.index] in "\"'":
+        if is_line_start_or_eof:  # a mid-line error, such as an invalid escape, keeps the parser's message
+            mark = multiline_start
             message = "Invalid YAML: the quote that opens on this line is never closed."
-    elif earlier_token and text[earlier_token.index] not in "|>":  # not a block scalar
-        mark = earlier_token
+    elif multiline_start and text[multiline_start.index] not in "|>":  # | and > blocks are meant to span lines
+        mark = multiline_start
         message = "Invalid YAML: this line needs a colon and a space after its name, or more indentation."
-    elif is_line_start:
+    elif is_line_start_or_eof:
         message += " Check this line's indentation, and that the quotes and brackets above it are closed."
     elif character == ":":
         message += " If the colon is part of a value, quote the value. Otherwise, check this line and the one above."
     else:
         message += " Check that quotes and brackets are balanced, and quote a value that starts with punctuation."
-    return Problem(message, "", mark.line + 1, mark.column + 1)
+    return Problem(message, line=mark.line + 1, column=mark.column + 1)
 
 
 def _locate_error(error: Exception, text: str) -> SourcePosition:
+    """Convert the error's character offset, if it has one, to a 1-based line and column."""
     position = getattr(error, "position", None)
     if not isinstance(position, int) or position > len(text):
         return SourcePosition()
@@ -182,7 +187,7 @@ class _NodeBuilder:
                     )
                 if event.version or event.tags:
                     raise self._make_error(event, "YAML directives (lines starting with %) are not allowed.")
-                root = self._build_node(next(self.events), "", 1)
+                root = self._build_node(next(self.events), path="", depth=1)
         if root is None:
             raise InvalidPlaybookError([Problem("The playbook is empty.", line=1, column=1)])
         return root
@@ -249,7 +254,7 @@ class _NodeBuilder:
         if depth > MAX_DEPTH:
             raise self._make_error(event, f"The playbook is nested more than {MAX_DEPTH} levels deep.", path[:200])
         if self.value_count > MAX_VALUES:
-            raise self._make_error(event, "The playbook contains too many values.", "")
+            raise self._make_error(event, "The playbook contains too many values.", path="")
 
     @staticmethod
     def _make_error(event: Event, message: str, path: str = "") -> InvalidPlaybookError:
@@ -257,7 +262,7 @@ class _NodeBuilder:
 
 
 def resolve_scalar(text: str) -> Scalar:
-    """Convert an unquoted scalar to None, a boolean or a decimal number, or else return it as a string."""
+    """Convert an unquoted scalar to None, a boolean or a number. Other text, including phone numbers, is unchanged."""
     if text in KEYWORD_VALUES:
         return KEYWORD_VALUES[text]
     if INTEGER_RE.fullmatch(text) and not PHONE_NUMBER_RE.fullmatch(text):

@@ -47,11 +47,11 @@ def _emit_field(key: str, value: object, depth: int) -> Iterator[str]:
         yield f"{indent}{key}:"
         yield from _emit_list(value, depth + 1)
     elif isinstance(value, str) and _fits_literal_block(value):
-        block_header = "|" if value.endswith("\n") else "|-"
+        block_header = "|" if value.endswith("\n") else "|-"  # `|-` strips the final newline
         yield f"{indent}{key}: {block_header}"
         for line in value.removesuffix("\n").split("\n"):
             yield f"{indent}  {line}" if line else ""
-    else:
+    else:  # an empty collection or a long scalar
         yield inline
 
 
@@ -68,7 +68,7 @@ def _emit_list(items: list[object], depth: int) -> Iterator[str]:
         elif isinstance(item, list) and item:
             yield f"{indent}-"
             yield from _emit_list(item, depth + 1)
-        else:
+        else:  # a long or multi-line scalar, or an empty collection
             yield line
 
 
@@ -84,7 +84,8 @@ def _suits_flow_style(value: object) -> bool:
 
 def _format_inline(value: object) -> str:
     if isinstance(value, dict):
-        return "{" + ", ".join(f"{_format_key(name)}: {_format_inline(child)}" for name, child in value.items()) + "}"
+        members = [f"{_format_key(name)}: {_format_inline(child)}" for name, child in value.items()]
+        return "{" + ", ".join(members) + "}"
     if isinstance(value, list):
         return "[" + ", ".join(_format_inline(child) for child in value) + "]"
     if isinstance(value, str):
@@ -107,13 +108,13 @@ def _quote(text: str) -> str:
 
 
 def _fits_literal_block(text: str) -> bool:
-    """Return True if a multi-line string can be written as a literal block without loss."""
+    """Return whether the text has several lines and only whitespace that a YAML `|` block reliably preserves."""
     if UNICODE_SPACE_RE.search(text):
         return False
     lines = text.removesuffix("\n").split("\n")
     if len(lines) < 2:
         return False
-    has_blank_edge = not lines[0] or not lines[-1]
-    if has_blank_edge or text.startswith(" "):
+    starts_or_ends_with_blank_line = not lines[0] or not lines[-1]
+    if starts_or_ends_with_blank_line or text.startswith(" "):
         return False
     return all(line == line.rstrip() and "\t" not in line for line in lines)
