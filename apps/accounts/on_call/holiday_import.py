@@ -130,7 +130,10 @@ def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
 
 
 def _read_days(row: Row, date_order: str) -> LabelledDates:
-    """Return the row's dates and the label that follows them in the same cell. Raises ParseError."""
+    """Return every date of a holiday row, and any label after the date, as in “2026-12-25 Christmas”.
+
+    The last day comes from the "until" column, else a range in the "day" column, else the duration. Raises ParseError.
+    """
     _require_whole_days(row)
     day_text = row.cells.get("day", "")
     days, trailing_text = parse_date_range(day_text, date_order)
@@ -146,7 +149,8 @@ def _read_days(row: Row, date_order: str) -> LabelledDates:
         return LabelledDates(expand_date_range(first_day, last_day, day_text), label)
 
     duration = row.get_cell("duration")
-    if len(days) > 1 or is_null(duration):
+    is_date_range = len(days) > 1
+    if is_date_range or is_null(duration):
         return LabelledDates(days, label)
     day_count = _parse_day_count(row)
     if not day_count:
@@ -171,6 +175,7 @@ def _parse_day_count(row: Row) -> int | None:
     duration = row.get_cell("duration")
     match = DURATION_RE.fullmatch(duration.text)
     heading = duration.heading.casefold()
+    # The unit can be in the cell, as in "2 weeks", or in the column heading, as in "Duration (hours)".
     is_in_hours_or_minutes = "hour" in heading or "min" in heading
     if match is None or is_in_hours_or_minutes:
         return None
@@ -194,6 +199,7 @@ def _require_whole_days(row: Row) -> None:
 
 
 def _iter_warnings(row: Row, day_count: int) -> Iterator[str]:
+    """Yield a warning for each cell of a holiday row that the import ignores. Its dates span `day_count` days."""
     status = row.get_cell("status")
     duration = row.get_cell("duration")
     repeats = row.get_cell("repeats")

@@ -113,7 +113,7 @@ def create_override(
         "since": f"{starts_at.astimezone(zone):%-d %b, %H:%M %Z}",
         "until": f"{ends_at.astimezone(zone):%-d %b, %H:%M %Z}",
     }
-    sentence_ending = f": {reason}" if reason else "."
+    sentence_ending = f": {reason}" if reason else "."  # the event's message ends in "until {until}{because}"
     record_event(OVERRIDE_CREATED, override, details, by=by, because=sentence_ending)
     return override
 

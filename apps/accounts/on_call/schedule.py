@@ -48,7 +48,10 @@ class RunningShift(NamedTuple):
 
 
 def list_rotations(organisation_id: UUID) -> list[Rotation]:
-    """Return the rotations in duty order, with members and unexpired overrides prefetched. Three queries."""
+    """Return the organisation's rotations in duty order, using three queries.
+
+    Each has its members prefetched as `order`, and its unexpired overrides as `covered`.
+    """
     members = RotationMember.objects.select_related("person")
     overrides = OnCallOverride.objects.filter(ends_at__gt=timezone.now()).select_related("person")
     queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role", "kept_person")
@@ -76,6 +79,7 @@ def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
 
     if active_overrides:
         override = max(active_overrides, key=lambda candidate: candidate.created_at)
+        # The override applies until it ends, or until a more recently created one starts.
         newer_override_starts = [
             future.starts_at for future in future_overrides if future.created_at > override.created_at
         ]
@@ -102,7 +106,7 @@ def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:
 
 def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
     """Return whose shift is running, regardless of overrides, and when it ends."""
-    # After the rotation is edited, the shift that was running keeps its person and its end.
+    # Editing a rotation must not change the shift in progress, which is saved as `kept_person` and `kept_until`.
     is_kept_person_active = rotation.kept_person and rotation.kept_person.active
     if is_kept_person_active and rotation.kept_until and now < rotation.kept_until:
         return RunningShift(rotation.kept_person, rotation.kept_until)
@@ -111,8 +115,8 @@ def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
 
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
-    """Return the person scheduled for a shift, skipping inactive members, or None."""
-    members = rotation.order  # prefetched by `list_rotations`
+    """Return the member whose turn the shift is or, if they are inactive, the next active one. None if all are."""
+    members = rotation.order  # in rotation order, prefetched by `list_rotations`
     for offset in range(len(members)):
         position = (shift.number + offset) % len(members)
         person: Person = members[position].person
@@ -184,7 +188,8 @@ def get_shift_at(pattern: ShiftPattern, timestamp: datetime) -> Shift:
     days_since_start = (timestamp.astimezone(pattern.zone).date() - pattern.first_day).days
     shift = get_shift(pattern, days_since_start // pattern.days)
     # Compare Unix timestamps, not local times: across a DST change the handover time can be ambiguous or nonexistent.
-    return shift if shift.starts_at.timestamp() <= timestamp.timestamp() else get_shift(pattern, shift.number - 1)
+    is_before_handover = timestamp.timestamp() < shift.starts_at.timestamp()
+    return get_shift(pattern, shift.number - 1) if is_before_handover else shift
 
 
 def get_shift(pattern: ShiftPattern, number: int) -> Shift:

@@ -58,7 +58,7 @@ def set_rotation(request: Request, duty: str) -> HttpResponse:
                 request.organisation, by=request.person, duty=duty, **form.get_rotation_fields()
             )
             message = "On-call schedule saved."
-            if rotation and rotation.kept_person:
+            if rotation and rotation.kept_person:  # whoever was on call before the edit finishes their shift
                 message += " The running shift is unchanged."
             messages.success(request, message)
             return redirect("accounts:on_call")
@@ -111,6 +111,10 @@ def _render_page(
 def _build_section(
     request: Request, duty: str, rotation: Rotation | None, all_people_picker: Picker, members_picker: Picker
 ) -> DutySection:
+    """Return the on-call page's section for one duty, such as primary, with the forms that the viewer may use.
+
+    Schedules can include invited users (`all_people_picker`), but overrides need an active one (`members_picker`).
+    """
     now = timezone.now()
     current = schedule.get_on_call(rotation, now) if rotation else None
     can_edit = may(request.person, ADMINISTER)

@@ -101,7 +101,7 @@ def set_calendar(
     closed: Sequence[tuple[date, str]],
     extra_working_days: Sequence[date],
 ) -> BusinessCalendar:
-    """Set the holiday region, the additional days off and the days that are worked despite being free.
+    """Set the public holiday region, extra days off (`closed`) and weekends or holidays that are working days.
 
     Both lists replace the stored ones. Existing due dates do not change. Raises ForbiddenError or InvalidInputError.
     """
@@ -118,6 +118,7 @@ def set_calendar(
     conflicting_days = [day for day in unique_working_days if day in closed_names_by_day]
     if conflicting_days:
         raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
+
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holiday_region = region
     organisation.save(update_fields=["holiday_region"])

@@ -44,7 +44,7 @@ class DuplicatePair(NamedTuple):
 
 
 def find_duplicates(organisation_id: UUID) -> DuplicatePairs:
-    """Return all suspected duplicate pairs, in both orders, with what matches. One query."""
+    """Map each pair of accounts that may belong to one person, in both orders, to a reason such as "the same name"."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT one, other, same FROM possible_duplicate_accounts(%s)", [organisation_id])
         return {
@@ -53,8 +53,12 @@ def find_duplicates(organisation_id: UUID) -> DuplicatePairs:
 
 
 def find_link_duplicates(person: Person) -> set[UUID]:
-    """Return the IDs of the accounts that are paired with `person` only because of copied invite links."""
-    # `same` is the match type: 'link' if one user copied the other's link, 'copier' if a third user copied both.
+    """Return the IDs of the accounts suspected of belonging to `person` only because an invite link was copied.
+
+    An administrator who copies an invite link could use it to set up that account themselves.
+    """
+    # Each row pairs the accounts `one` and `other`. `same` gives the reason: 'link' if one user copied the other's
+    # link, 'copier' if a third user copied both.
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT other FROM possible_duplicate_accounts(%s) WHERE one = %s AND same IN ('link', 'copier')",
@@ -95,11 +99,10 @@ def list_active_pairs(organisation_id: UUID) -> list[DuplicatePair]:
 
 @transaction.atomic
 def mark_distinct(person: Person, other_person: Person, *, by: Person | System) -> PendingChange | None:
-    """Mark two accounts as different people, so that both approvals count. Return the pending change, if any.
+    """Record that two suspected duplicate accounts are different people, so that both of their approvals count.
 
-    A second person, who is neither of the two, must approve. If no one is eligible, the change is rejected, unless the
-    accounts were paired only because an invite link was copied. Approvers who are paired with `by` for that same reason
-    do not count as eligible then. Raises ForbiddenError, ApplicationError or InvalidInputError.
+    Return the pending change if another user must approve it, or None if it was applied immediately.
+    Raises ForbiddenError, ApplicationError or InvalidInputError.
     """
     may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != other_person.organisation_id:
@@ -108,23 +111,29 @@ def mark_distinct(person: Person, other_person: Person, *, by: Person | System) 
         raise ApplicationError(
             f"{person.email} and {other_person.email} are already treated as different people. Nothing was changed."
         )
+
     title = f"Mark {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as different people"
     arguments = {"one": str(person.pk), "other": str(other_person.pk)}
+    # A link pair is suspected only because an administrator copied an invite link and could have used it themselves.
     is_link_pair = other_person.pk in find_link_duplicates(person)
     involvement = "used one of the two accounts"
     change = SensitiveChange(
-        action="person.apart",
+        action="person.apart",  # the key of the handler that applies the change once it is approved
         subject=person,
         title=title,
         arguments=arguments,
         affected_permissions=frozenset({APPROVE}),
         detail=LINK_PAIR_ADVICE if is_link_pair else "",
+        # The approver must be neither of the two.
         involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
+        # For a link pair, anyone who forms a link pair with `by` does not count as an available approver.
         ignores_link_duplicates=is_link_pair,
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change:
         return pending_change
+
+    # Without an approver, users may separate only a link pair. System actors, such as commands, may separate any pair.
     if isinstance(by, Person) and not is_link_pair:
         raise ApplicationError(
             "This change requires approval from another user, but no one is eligible. Nothing was changed. "

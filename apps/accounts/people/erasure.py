@@ -67,7 +67,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
     """Permanently remove a person's name and email from all of their organisation's data.
 
     Revokes their access and deletes their user, unless it is used in another organisation. Returns the person with the
-    placeholder name. Raises ApplicationError while a blocker applies.
+    placeholder name. Raises ApplicationError if `get_denial_reason` gives a reason against it.
     """
     person = lifecycle.lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
@@ -77,12 +77,15 @@ def erase(person: Person, *, by: Person | System) -> Person:
     if person.active:
         lost_permissions = sorted(grants.get_combined_permissions(person.roles.all()))
         lifecycle.revoke_access(person)
+
     user = person.user
     with connection.cursor() as cursor:
         cursor.execute("SET LOCAL statement_timeout = '15min'")  # scans every table, possibly years of data
         cursor.execute("SELECT changed, entries, digest FROM erase_person(%s)", [person.pk])
-        changed_count, entries, digest = cursor.fetchone()
+        # These describe audit log entries. The digest covers all redacted ones, so that tampering can be detected.
+        newly_redacted_count, total_redacted_count, digest = cursor.fetchone()
     person.refresh_from_db()
+
     for related_manager in (person.role_assignments, person.substitutes_for, person.tokens):
         related_manager.all().delete()
     for cleanup in _cleanup_hooks:
@@ -94,8 +97,8 @@ def erase(person: Person, *, by: Person | System) -> Person:
         person,
         by=by,
         name=person.name,
-        changed=changed_count,
-        entries=entries,
+        changed=newly_redacted_count,
+        entries=total_redacted_count,
         digest=digest,
         lost=lost_permissions,
     )

@@ -34,7 +34,8 @@ def welcome(request: HttpRequest, secret: str) -> HttpResponse:
     except NotFoundError as error:
         return render(request, "accounts/welcome.html", {"error": error}, status=404)
     if link.user.is_email_unverified:
-        # The account was already set up through a copied link, so it must pass its own sign-in, including 2FA.
+        # Someone already set up this account through a link that an administrator copied instead of emailing it.
+        # Require a normal sign-in first, so that this link cannot bypass the account's password and 2FA.
         if not request.user.is_authenticated:
             return redirect_to_login(request.path)
         if request.user != link.user:

@@ -49,7 +49,10 @@ def _needs_link(person: Person) -> bool:
 
 
 def send_invitation(person: Person) -> bool:
-    """Email the link if the person has to set a password, accept or verify their address. False if sending failed."""
+    """Email an invite link if the person still has to set a password, accept the invitation or verify their address.
+
+    Return False if sending failed, and True otherwise, including when no email was needed.
+    """
     if person.user is None or not _needs_link(person):
         return True
     context = {
@@ -116,7 +119,7 @@ def send_due() -> int:
         claimable_people = due_people.select_for_update(of=("self",), skip_locked=True)
         claimed_ids = list(claimable_people.values_list("pk", flat=True)[:BATCH_SIZE])
         claimed_people = Person.objects.filter(pk__in=claimed_ids)
-        claimed_people.update(invitation_due_at=Now() + RETRY_DELAY)
+        claimed_people.update(invitation_due_at=Now() + RETRY_DELAY)  # hides them from other workers until then
     people = claimed_people.select_related("user", "organisation")
     outcomes = list(process_each(people, _send_claimed_invitation, lease=RETRY_DELAY))
     return outcomes.count(True)

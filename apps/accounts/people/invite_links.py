@@ -52,7 +52,10 @@ def has_account(user: User) -> bool:
 
 
 def build_url(person: Person, *, copied_by: Person | None = None) -> str:
-    """Return the URL of the welcome page or, for an existing account, of its list of invitations."""
+    """Return a signed URL at which the invitee sets a password or, if they have an account, their invitations page.
+
+    `copied_by` is the administrator who will pass the link on by hand, or None if it is emailed.
+    """
     is_copied = copied_by is not None
     if person.user is None or not _may_set_password(person.user, is_copied=is_copied):
         return settings.BASE_URL + reverse("accounts:invitations")
@@ -63,7 +66,7 @@ def build_url(person: Person, *, copied_by: Person | None = None) -> str:
 
 
 def describe_invitation(person: Person) -> dict[str, object]:
-    """Return the inviter's name ("" for the command line) and the names of the person's roles."""
+    """Return the names of the person's roles and of their inviter, who is "" if a management command invited them."""
     with unrestricted():
         event = _find_invitation_event(person)
         role_names = list(person.roles.order_by("name").values_list("name", flat=True))
@@ -82,8 +85,8 @@ def copy_link(person: Person, *, by: Person) -> str | PendingChange:
     if not person.is_invited or person.user is None:
         raise ApplicationError(f"{person.name} has no pending invitation.", state=person.membership)
     if has_account(person.user):
-        return build_url(person, copied_by=by)  # contains no secret
-    if _has_other_memberships(person):
+        return build_url(person, copied_by=by)  # only links to their invitations page, so it needs no approval
+    if _has_other_memberships(person):  # the link's holder would also control the account in another organisation
         raise ApplicationError(
             f"The invitation for {person.email} can only be sent by email. Nothing was changed.", code="email_only"
         )
@@ -115,16 +118,18 @@ def get_valid_link(secret: str) -> InviteLink:
         person = Person.objects.select_related("user", "organisation").filter(pk=person_id).first()
         if person is None or person.user is None:
             raise NotFoundError(INVALID_LINK_MESSAGE)
-        if version != _get_link_version(person, is_copied=is_copied):
+        if version != _get_link_version(person, is_copied=is_copied):  # reinvited, or permissions changed since copying
             raise NotFoundError(INVALID_LINK_MESSAGE)
         if is_copied:
+            # Whoever copied the link must still be active, and must not gain an account in another organisation.
             copied_by = Person.objects.filter(pk=copier_id, active=True).first()
             if copied_by is None or _has_other_memberships(person):
                 raise NotFoundError(INVALID_LINK_MESSAGE)
 
-    is_member = person.is_invited or person.active
-    has_access = is_member and person.user.is_active
-    if not has_access or not _may_set_password(person.user, is_copied=is_copied):
+    is_invited_or_active = person.is_invited or person.active
+    if not is_invited_or_active or not person.user.is_active:
+        raise NotFoundError(INVALID_LINK_MESSAGE)
+    if not _may_set_password(person.user, is_copied=is_copied):  # the account has already been set up
         raise NotFoundError(INVALID_LINK_MESSAGE)
     return InviteLink(person, person.user, copied_by)
 
@@ -138,12 +143,14 @@ def redeem(secret: str, *, password: str) -> None:
     person = link.person
     user = link.user
     if user.is_email_unverified:
+        # Someone else may have set up this account through a copied link, so revoke its existing credentials.
         reclaim_account(user)
     user.set_password(password)
     user.save(update_fields=["password"])
     if person.is_invited:
         membership.accept(person.pk, by=user)
-    if link.copied_by:  # unlike an emailed link, a copied one does not prove ownership of the address
+    # A link that an administrator copied, unlike an emailed one, does not prove ownership of the email address.
+    if link.copied_by:
         User.objects.filter(pk=user.pk).update(is_email_unverified=True)
         with unrestricted():
             Person.objects.filter(pk=person.pk).update(invite_link_copied_by=link.copied_by.pk)
@@ -164,9 +171,10 @@ def _find_invitation_event(person: Person) -> Event | None:
 
 
 def _get_link_version(person: Person, *, is_copied: bool) -> str:
-    """Identify the current invitation, so that inviting someone again does not revive a revoked link.
+    """Return the value that is signed into an invite link. The link stops working when this value changes.
 
-    The version of a copied link also covers the permissions that it gives.
+    It changes with each new invitation, so that inviting someone again does not revive a revoked link. If an
+    administrator copied the link instead of emailing it, it also changes with the person's permissions.
     """
     event = _find_invitation_event(person)
     invitation_id = str(event.pk) if event else ""
@@ -187,8 +195,10 @@ def _is_copy_approved(person: Person, by: Person) -> bool:
 
 
 def _request_approval(person: Person, by: Person) -> PendingChange | None:
+    """Ask a second user to approve giving `by` the person's invite link. Return None if no approval is needed."""
     permissions = get_combined_permissions(person.roles.all())
-    if list_pending_changes(person):  # a sensitive role may be awaiting approval
+    if list_pending_changes(person):
+        # A pending change may give the person a sensitive role, so treat the link as granting a sensitive permission.
         permissions |= {APPROVE}
     change = SensitiveChange(
         action=COPY_ACTION,

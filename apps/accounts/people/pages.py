@@ -21,7 +21,7 @@ from apps.core.list_pages import ListPage, search_list, search_queryset
 
 
 def build_people_context(request: Request) -> dict[str, object]:
-    """Return the context of the people page: roles with holders and gaps, people without a role, and former members.
+    """Return the people page's context: roles with their members, people without a role, and former members.
 
     During a search, the role sections are omitted and `search_results` holds the matches.
     """
@@ -40,7 +40,10 @@ def build_people_context(request: Request) -> dict[str, object]:
 
 
 def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, object]:
-    """Return the sections of the people page, each paginated through its own query parameter."""
+    """Return the sections of the people page, each paginated through its own query parameter.
+
+    Active roles have or need members, vacant roles are unused, and gaps are warnings about understaffed roles.
+    """
     overview = role_pages.build_overview(request.person)
     without_role = all_people.filter(active=True, role_assignments=None)
     invited = all_people.filter(membership=Membership.INVITED).prefetch_related("roles")
@@ -80,14 +83,15 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, object]:
     assigned_roles = [role for role in roles if role.pk in held_role_ids]
     permissions = {permission for role in assigned_roles for permission in role.permission_codes}
     may_administer = may(viewer, ADMINISTER)
-    has_accepted = person.membership == Membership.ACCEPTED
+    has_accepted = person.membership == Membership.ACCEPTED  # account details are hidden until they accept the invite
     return {
         "member": person,
         "assigned_roles": assigned_roles,
         "available_roles": [role for role in roles if role.pk not in held_role_ids],
         "permission_labels": sorted({PERMISSION_LABELS[permission] for permission in permissions}),
         "is_active_or_invited": person.active or person.is_invited,
-        "has_accepted": has_accepted,  # the account is private until they accept
+        "has_accepted": has_accepted,
+        # Someone who joined through a link that an administrator copied has yet to prove that the email is theirs.
         "copied_link_warning": membership.describe_copied_link(person) if needs_verification(person) else "",
         "needs_verification": needs_verification(person),
         "has_password": person.has_password,

@@ -161,9 +161,9 @@ def _extract_email(cells: Cells) -> str:
 
 
 def _iter_email_warnings(row: Row) -> Iterator[str]:
-    """Yield a warning if the row has an empty email cell and its sign-in name is used instead."""
-    preferred_cell = row.sources["email"][0]
-    used_cell = row.get_cell("email")
+    """Yield a warning if the row's email is empty, so that a column such as “User name” supplied the address."""
+    preferred_cell = row.sources["email"][0]  # `sources` lists the candidate cells in order of preference
+    used_cell = row.get_cell("email")  # the first candidate that is not empty
     sign_in_headings = {normalise_heading(heading) for heading in SIGN_IN_HEADINGS}
     is_sign_in_name = normalise_heading(used_cell.heading) in sign_in_headings
     if is_sign_in_name and used_cell != preferred_cell:
@@ -175,11 +175,10 @@ def _extract_name(cells: Cells) -> str:
     first_name = cells.get("first_name", "")
     last_name = cells.get("last_name", "")
     if first_name:
-        # Next to a first name, “Name” may hold either the last name or the full name.
-        name = last_name or _find_display_name(cells)
-        includes_first_name = f" {first_name.casefold()} " in f" {name.casefold()} "  # padded to match whole words
-        if not includes_first_name:
-            name = f"{first_name} {name}"
+        # The other name may be a last name or a full name: "Ada" with "King" or with "Ada King" gives "Ada King".
+        other_name = last_name or _find_display_name(cells)
+        is_full_name = f" {first_name.casefold()} " in f" {other_name.casefold()} "  # padded to match whole words
+        name = other_name if is_full_name else f"{first_name} {other_name}"
     else:
         name = _find_display_name(cells) or last_name
 
@@ -190,7 +189,10 @@ def _extract_name(cells: Cells) -> str:
 
 
 def _find_display_name(cells: Cells) -> str:
-    """Return the name or email cell that is not an address, or else the name in “Ada <ada@example.com>”."""
+    """Return the person's name from an imported row, or "".
+
+    The name and email may be in each other's column, or share the email cell, as in “Ada <ada@example.com>”.
+    """
     for cell in (cells.get("name"), cells.get("email")):
         if cell and "@" not in cell:
             return cell
