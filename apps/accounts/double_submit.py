@@ -15,8 +15,9 @@ DOUBLE_SUBMIT_WINDOW = timedelta(seconds=5)  # an intentional repeat takes longe
 def lock_submissions(person: Person) -> datetime:
     """Serialize a person's submissions with a transaction-level advisory lock. Take it before any other lock.
 
-    Return the start of the window in which an object they created counts as the same submission.
+    Return a cutoff time: a matching object that the person created after it indicates a double submit.
     """
+    lock_name = f"pressed:{person.pk}"
     with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"pressed:{person.pk}"])
+        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [lock_name])
     return database_now() - DOUBLE_SUBMIT_WINDOW

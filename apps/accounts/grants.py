@@ -31,9 +31,9 @@ class ObjectPermission(NamedTuple):
 # codename without a Permission row is rejected by the table.
 INSERT_PERMISSIONS_SQL = """
     INSERT INTO guardian_groupobjectpermission (group_id, content_type_id, object_pk, permission_id)
-    SELECT wanted.group_id, kind.id, wanted.thing, permission.id
-      FROM json_to_recordset(%s::json) AS wanted (group_id integer, kind text, thing text, codename text)
-      LEFT JOIN django_content_type AS kind ON kind.app_label || '.' || kind.model = wanted.kind
+    SELECT wanted.group_id, kind.id, wanted.object_id, permission.id
+      FROM json_to_recordset(%s::json) AS wanted (group_id integer, model_label text, object_id text, codename text)
+      LEFT JOIN django_content_type AS kind ON kind.app_label || '.' || kind.model = wanted.model_label
       LEFT JOIN auth_permission AS permission
         ON (permission.content_type_id, permission.codename) = (kind.id, wanted.codename)
 """
@@ -66,7 +66,10 @@ def create_group(role: Role) -> Group:
 
 
 def sync_permissions(roles: Iterable[Role]) -> None:
-    """Make the group permissions match `Role.permission_codes` and the roles' `Grant` rows exactly."""
+    """Add and delete django-guardian permissions so that each role's group has exactly the role's permissions.
+
+    These come from `Role.permission_codes` (organisation-wide) and `Grant` rows (for one service or environment).
+    """
     roles_by_group = {role.group_id: role for role in roles if role.group_id is not None}
     desired: dict[int | None, set[ObjectPermission]] = {
         group_id: _get_organisation_permissions(role) for group_id, role in roles_by_group.items()
@@ -123,11 +126,11 @@ def _to_object_permission(row: GroupObjectPermission) -> ObjectPermission:
 
 
 def _insert_permissions(group_permissions: list[tuple[int | None, ObjectPermission]]) -> None:
-    """Insert (group ID, permission) pairs in one query. The JSON keys are the column names that the SQL expects."""
+    """Insert a django-guardian object permission for each (group ID, permission) pair, in one query."""
     if not group_permissions:
         return
     rows = [
-        {"group_id": group_id, "kind": model_label, "thing": object_id, "codename": codename}
+        {"group_id": group_id, "model_label": model_label, "object_id": object_id, "codename": codename}
         for group_id, (model_label, object_id, codename) in group_permissions
     ]
     with connection.cursor() as cursor:

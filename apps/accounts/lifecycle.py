@@ -71,9 +71,9 @@ def add_person(
 ) -> Person:
     """Add a person with the given role slugs, creating the user or reusing the one with this email.
 
-    Roles with sensitive permissions take effect only after a second person's approval (see `dual_control`). A person
-    added by another person is invited and becomes active on acceptance (see `membership`); the command line skips both
-    steps, except that a user with an unverified email address is always invited.
+    Normally the person is invited and becomes active on acceptance, and sensitive roles wait for a second person's
+    approval. If `by` is SYSTEM, as on the command line, roles need no approval, and only an existing user with an
+    unverified email address needs an invitation.
 
     `password` applies only to a new user and never overwrites an existing one. Raises InvalidInputError for an invalid
     or duplicate email, or an unknown role.
@@ -136,8 +136,8 @@ def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> 
 def assign_role(person: Person, role: Role, *, by: Person | System, source: str = "") -> Person:
     """Assign `role` to `person`, manually or through the SSO provider named in `source`.
 
-    Idempotent, except that a manual assignment takes over an SSO one and so survives the provider revoking it. If a
-    second approval is needed, nothing changes yet; see `dual_control.list_pending_changes`.
+    Assigning a role again changes nothing, with one exception: a manual assignment replaces an SSO assignment, so that
+    the provider can no longer revoke it. If a second person must approve the role, this only requests that approval.
     """
     person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
@@ -240,14 +240,14 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
         )
     if person.membership != Membership.ACCEPTED:
         return _reinvite(person, by)
-    # Undoing a recent deactivation counts as granting no permissions, so it needs no second approval.
-    restored_roles = list(person.roles.all()) if _is_past_undo_window(person) else []
+    # Restoring sensitive roles needs a second person's approval, unless this undoes a recent deactivation.
+    roles_to_approve = list(person.roles.all()) if _is_past_undo_window(person) else []
     change = SensitiveChange(
         action="person.reactivate",
         subject=person,
         title=f"Reactivate {person.name}",
         arguments={"person": str(person.pk)},
-        affected_permissions=grants.get_combined_permissions(restored_roles),
+        affected_permissions=grants.get_combined_permissions(roles_to_approve),
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change:
@@ -274,8 +274,8 @@ def _activate(person: Person, by: Person) -> Person:
 def lock_person(person: Person) -> Person:
     """Lock the organisation, then the person, to serialize changes to who administers the organisation.
 
-    FOR NO KEY UPDATE does not block foreign key checks (such as an approval's, at commit), whose transaction may
-    already hold the person's lock.
+    `no_key=True` avoids a deadlock. Another transaction, such as an approval, may hold the person's lock and then check
+    a foreign key to the organisation at commit. A plain FOR UPDATE would block that check.
     """
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     queryset = Person.objects.select_for_update(of=["self"], no_key=True).select_related("user", "organisation")
@@ -289,8 +289,14 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
     role_names = " and ".join(role.name for role in roles)
     noun = "role" if len(roles) == 1 else "roles"
     title = f"Assign the {role_names} {noun} to {person.name}"
-    detail = membership.describe_copied_link(person)
-    change = SensitiveChange("role.give", person, title, arguments, permissions, detail)
+    change = SensitiveChange(
+        action="role.give",
+        subject=person,
+        title=title,
+        arguments=arguments,
+        affected_permissions=permissions,
+        detail=membership.describe_copied_link(person),  # warns the approver if someone copied the invite link
+    )
     pending_change = request_second_approval(change, by=by)
     return pending_change is not None
 

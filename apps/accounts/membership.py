@@ -29,7 +29,7 @@ def accept(person_id: UUID, *, by: User) -> Person:
 
     Raises NotFoundError if no invitation is pending, and ForbiddenError if the user's email address is unverified.
     """
-    with unrestricted():
+    with unrestricted():  # lift row-level security, because the invitation is outside the current organisation
         person = _lock_invitation(person_id, by)
         if person.user and person.user.is_email_unverified:
             raise ForbiddenError(
@@ -49,7 +49,7 @@ def accept(person_id: UUID, *, by: User) -> Person:
 @transaction.atomic
 def decline(person_id: UUID, *, by: User) -> Person:
     """Decline an invitation; an administrator can invite again. Raises NotFoundError if none is pending."""
-    with unrestricted():
+    with unrestricted():  # lift row-level security, because the invitation is outside the current organisation
         person = _lock_invitation(person_id, by)
         person.membership = Membership.CLOSED
         person.save(update_fields=["membership"])
@@ -58,12 +58,12 @@ def decline(person_id: UUID, *, by: User) -> Person:
 
 
 def accept_sole_invitation(user: User) -> None:
-    """Accept the invitation implicitly if the new user was created for exactly one.
+    """Accept a new user's invitation automatically if it is their only membership and their email is verified.
 
     Call this when the user sets their first password or is first linked to the SSO provider.
     """
-    with unrestricted():
-        people = list(Person.objects.filter(user=user)[:2])  # a second row is enough to rule it out
+    with unrestricted():  # lift row-level security to search all organisations
+        people = list(Person.objects.filter(user=user)[:2])  # two rows are enough to detect more than one
     if len(people) != 1:
         return
     (person,) = people

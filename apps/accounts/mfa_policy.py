@@ -42,8 +42,8 @@ def is_privileged(person: Person) -> bool:
     if PRIVILEGED_PERMISSIONS.intersection(get_permissions(person)):
         return True
     for permission in PRIVILEGED_PERMISSIONS:
-        scopes = get_scopes_with_permission(person, permission)
-        if any(scopes):
+        service_ids, environment_ids = get_scopes_with_permission(person, permission)
+        if service_ids or environment_ids:
             return True
     return False
 
@@ -61,14 +61,14 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
         return organisation
     if required and not has_mfa(by.user):
         raise ApplicationError("Set up two-factor authentication in your own profile first. Nothing was changed.")
-    change = SensitiveChange(
-        action=DISABLE_ACTION,
-        subject=organisation,
-        title="Stop requiring two-factor authentication",
-        arguments={},
-        affected_permissions=frozenset({APPROVE}),
-    )
     if not required:
+        change = SensitiveChange(
+            action=DISABLE_ACTION,
+            subject=organisation,
+            title="Stop requiring two-factor authentication",
+            arguments={},
+            affected_permissions=frozenset({APPROVE}),  # the change weakens the protection of approvers' accounts
+        )
         pending_change = request_second_approval(change, by=by)
         if pending_change:
             return organisation

@@ -40,7 +40,10 @@ class PersonMiddleware(MiddlewareMixin):
     """Set `request.person`, `.organisation` and `.organisations`, and sign out deactivated users."""
 
     def process_request(self, request: Request) -> HttpResponseBase | None:
-        """Resolve the session's person. API requests are skipped: the API authenticates tokens itself."""
+        """Set the request's organisation and `Person`, which is the user's membership of that organisation.
+
+        API requests are skipped, because the API authenticates tokens itself.
+        """
         untyped_request: Any = request  # the Request type does not allow None
         untyped_request.person = None
         untyped_request.organisation = None
@@ -49,18 +52,18 @@ class PersonMiddleware(MiddlewareMixin):
         untyped_request.invitations = []
         untyped_request.left_behind = False  # True if the user lost access to the session's organisation
         timezone.activate(timezone.get_default_timezone())
-        if "\x00" in request.path:
+        if "\x00" in request.path:  # PostgreSQL rejects NUL in strings
             return not_found(request)
         if is_api_path(request.path) or not request.user.is_authenticated:
             return None
         memberships = _list_memberships(request.user)
-        people = [person for person in memberships if person.active]
+        active_memberships = [person for person in memberships if person.active]
         request.invitations = [person for person in memberships if person.is_invited]
-        if not people:
+        if not active_memberships:
             return _redirect_to_invitations_or_sign_out(request)
-        request.people = people
-        request.organisations = [person.organisation for person in people]
-        selected_person = _select_person(request, people)
+        request.people = active_memberships
+        request.organisations = [person.organisation for person in active_memberships]
+        selected_person = _select_person(request, active_memberships)
         _activate_person(request, selected_person)
         return None
 
@@ -118,6 +121,7 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
                 405, "method_not_allowed", f"Method {request.method} is not allowed for this endpoint."
             )
         elif response.status_code == 405 and request.method == "GET":
+            # A browser typically sends a GET to a POST-only URL after being redirected through sign-in.
             error_response = render_method_not_allowed(request)
         else:
             return response
@@ -156,7 +160,10 @@ def _list_memberships(user: User) -> list[Person]:
 
 
 def _activate_header_organisation(request: Request) -> HttpResponseBase | None:
-    """Serve a live page's request in the organisation it was opened in, without changing the session."""
+    """Switch this request, but not the session, to the organisation in its header. Return a 404 for a non-member.
+
+    A self-updating page sends the header so that it stays in the organisation in which it was opened.
+    """
     organisation_id = request.headers.get(form_origin.HEADER_NAME, str(request.organisation.pk))
     if organisation_id == str(request.organisation.pk):
         return None
@@ -182,15 +189,15 @@ def _activate_person(request: Request, person: Person) -> None:
 
 
 def _select_person(request: Request, people: list[Person]) -> Person:
-    """Return the membership selected in the session, else the last one used, else the oldest.
+    """Choose among `people`, the user's memberships: the session's, else the last one used, else the oldest.
 
-    The choice is stored in the session, so switching or joining an organisation in another session does not change it.
+    Saves the choice in the session, so that switching organisation in another session does not affect this one.
+    Sets `request.left_behind` if the user has lost access to the session's organisation.
     """
     session_organisation_id = request.session.get(ORGANISATION_SESSION_KEY)
     last_organisation_id = get_user(request).last_organisation_id
     people_by_organisation = {str(membership.organisation_id): membership for membership in people}
     oldest = min(people, key=lambda membership: membership.created_at)
-    # `left_behind` means that the user has lost access to the session's organisation.
     request.left_behind = session_organisation_id is not None and session_organisation_id not in people_by_organisation
     person = (
         people_by_organisation.get(str(session_organisation_id))
@@ -199,8 +206,8 @@ def _select_person(request: Request, people: list[Person]) -> Person:
     )
 
     selection_changed = str(person.organisation_id) != session_organisation_id
-    is_only_option = len(people) == 1 and not session_organisation_id  # nothing to remember or overwrite
-    if selection_changed and not is_only_option:
+    needs_saved_selection = len(people) > 1 or bool(session_organisation_id)
+    if selection_changed and needs_saved_selection:
         request.session[ORGANISATION_SESSION_KEY] = str(person.organisation_id)
     return person
 

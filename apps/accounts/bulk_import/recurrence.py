@@ -26,7 +26,10 @@ RULE_PART_RE = re.compile(
 
 
 def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[date]:
-    """Return the occurrences from `earliest` to `latest`, inclusive. Raises ParseError for an unsupported rule."""
+    """Return the dates of an iCalendar RRULE, such as `FREQ=WEEKLY;COUNT=4`, from `earliest` to `latest` inclusive.
+
+    `start` is the date on which the series begins. Raises ParseError for an unsupported rule.
+    """
     raw_parts = rule.upper().removesuffix(";").split(";")
     parts = dict(part.split("=") for part in raw_parts if RULE_PART_RE.fullmatch(part))
     has_invalid_or_repeated_part = len(parts) != len(raw_parts)
@@ -37,15 +40,17 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
         latest = min(latest, until)
     interval = int(parts.get("INTERVAL", 1))
     count = int(parts["COUNT"]) if "COUNT" in parts else None
+
     if parts["FREQ"] == "YEARLY":
         years = range(start.year, latest.year + 1, interval)
-        if count is None:  # past years can be skipped unless their occurrences must be counted
+        if count is None:  # COUNT includes occurrences before `earliest`, so those years can be skipped only without it
             years = _skip_below(years, earliest.year)
         days = (day for day in _iter_yearly_days(parts, start, years) if day >= start)
         return [day for day in islice(days, count) if earliest <= day <= latest]
-    # A fixed step needs no iteration. dateutil would visit every occurrence since `start`, which may be in the year 1.
-    step = interval * DAYS_PER_PERIOD[parts["FREQ"]]
-    ordinals = range(start.toordinal(), latest.toordinal() + 1, step)
+
+    # Daily and weekly dates are calculated directly. dateutil would iterate from `start`, which may be centuries ago.
+    step_days = interval * DAYS_PER_PERIOD[parts["FREQ"]]
+    ordinals = range(start.toordinal(), latest.toordinal() + 1, step_days)
     if count is not None:
         ordinals = ordinals[:count]
     return [date.fromordinal(ordinal) for ordinal in _skip_below(ordinals, earliest.toordinal())]
@@ -62,15 +67,16 @@ def _is_supported(parts: Mapping[str, str], start: date) -> bool:
     if parts.get("FREQ") == "YEARLY":
         if filters and "BYMONTH" not in filters:
             return False  # the filters would apply to the whole year instead of one month
+        # A rule with COUNT must be expanded year by year from its start, so limit how old it can be.
         return "COUNT" not in parts or start.year >= MIN_COUNTED_YEAR
     if parts.get("FREQ") == "WEEKLY":
         start_weekday = WEEKDAYS[start.weekday()]
         return not filters or filters == {"BYDAY": start_weekday}
-    return "FREQ" in parts and not filters
+    return parts.get("FREQ") == "DAILY" and not filters
 
 
 def _iter_yearly_days(parts: Mapping[str, str], start: date, years: range) -> Iterator[date]:
-    """Yield the matching days of the rule's month in each year.
+    """Yield the dates of a yearly iCalendar RRULE in each of `years`. `parts` has the rule's NAME=value pairs.
 
     Each month is expanded separately, because dateutil searches until the year 9999 for a date that never occurs, such
     as 30 February, even if the rule has an UNTIL.

@@ -87,7 +87,7 @@ def is_null(cell: Cell) -> bool:
 
 
 def read_account_status(row: Row) -> AccountStatus:
-    """Combine the cells of `ACCOUNT_STATUS_COLUMN`. One cell that marks the account as inactive skips the row."""
+    """Derive the account's status from all of the row's status cells. If any says inactive, the row is skipped."""
     cells = [cell for cell in row.sources.get("status", ()) if not is_null(cell)]
     if not cells:
         return AccountStatus()
@@ -112,10 +112,11 @@ def _is_active(cell: Cell) -> bool | None:
         return False
 
     flag = parse_boolean(cell.text)
-    if normalise_heading(cell.heading) not in _DISABLED_KEYS:
+    has_negative_heading = normalise_heading(cell.heading) in _DISABLED_KEYS  # such as “Suspended”
+    if not has_negative_heading:
         return flag
-    # Under a heading such as “Suspended”, “yes” means that the account is inactive.
-    if starts_with_date(cell.text):  # such as the time of deletion
+    # Under a negative heading, both “yes” and a date (when the account was disabled) mean inactive.
+    if starts_with_date(cell.text):
         return False
     return None if flag is None else not flag
 

@@ -174,7 +174,7 @@ def _parse_rows(text: str, separator: str) -> SplitText:
 
 def _find_header_row(rows: list[RawRow], columns: Sequence[Column]) -> HeaderMatch:
     """Find the leading row that names the most columns."""
-    # Qualifiers do not count, because their headings are also common values, such as “Active”.
+    # Skip qualifier columns, which only modify or exclude a row: headings such as “Active” also occur as cell values.
     main_columns = [column for column in columns if not column.qualifier]
     best = HeaderMatch(row_index=0, known_heading_count=0)
     for index, row in enumerate(rows[:MAX_HEADER_SEARCH_ROWS]):
@@ -228,12 +228,15 @@ def _describe_ignored_content(
 def _build_row(
     line_number: int, cells: Sequence[str], headings: Sequence[str], positions: Mapping[str, Sequence[int]]
 ) -> Row:
-    """Assign the cells to columns. A column with several positions takes its first non-empty cell."""
-    sources = {}
+    """Build a row keyed by column name. A spreadsheet's “Total” row is marked as skipped.
+
+    `positions` maps each column name to the cell indexes that may hold its value. The first non-empty cell is used.
+    """
+    cells_by_column = {}
     values = {}
     for name, column_positions in positions.items():
-        sources[name] = [Cell(headings[position], get_cell(cells, position)) for position in column_positions]
-        values[name] = next((cell.text for cell in sources[name] if cell.text), "")
+        cells_by_column[name] = [Cell(headings[position], get_cell(cells, position)) for position in column_positions]
+        values[name] = next((cell.text for cell in cells_by_column[name] if cell.text), "")
 
     first_column_value = next(iter(values.values()), "")
     if _is_total_row(cells) or _is_total_label(first_column_value):
@@ -244,7 +247,7 @@ def _build_row(
     extra_cells = cells[len(headings) :]
     if any(extra_cells):
         error = "This row has more cells than there are columns. Quote any value that contains the separator."
-    return Row(line_number, values, error, sources=sources)
+    return Row(line_number, values, error, sources=cells_by_column)
 
 
 def _is_total_row(cells: Sequence[str]) -> bool:
@@ -269,9 +272,13 @@ def _is_total_label(cell: str) -> bool:
 def _parse_headerless(
     parsed_candidates: Sequence[list[RawRow]], columns: Sequence[Column], default_columns: Sequence[str], max_rows: int
 ) -> Table:
-    """Parse a table that has no header and fits `default_columns`. There is one candidate per possible separator."""
+    """Parse a table without a header, assuming the column order in `default_columns`. Raises ParseError.
+
+    `parsed_candidates` holds the same text split into rows once for each possible separator.
+    """
     rows = _select_headerless_rows(parsed_candidates, max_width=len(default_columns))
     if not rows or _has_unsplit_columns(rows):
+        # Qualifier columns, such as a time zone, only modify or exclude a row, so they are not suggested.
         titles = ", ".join(column.title for column in columns if not column.qualifier)
         raise ParseError(f"No header row found. Add a first row with the column names: {titles}.")
     positions = {name: [position] for position, name in enumerate(default_columns)}
@@ -282,7 +289,10 @@ def _parse_headerless(
 
 
 def _select_headerless_rows(candidates: Sequence[list[RawRow]], max_width: int) -> list[RawRow]:
-    """Return the candidate table with the most columns up to `max_width`, or no rows if none fits."""
+    """Return the widest candidate that has at most `max_width` columns, or no rows if none fits.
+
+    Each candidate is the same text split with a different separator.
+    """
     if max_width == 0:
         return []
     best_rows: list[RawRow] = []

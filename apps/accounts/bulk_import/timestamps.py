@@ -65,9 +65,9 @@ class JoinedTime(NamedTuple):
 
 
 def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo, now: datetime) -> Timestamp:
-    """Read the column `name` together with `TIMESTAMP_QUALIFIER_COLUMNS`. Raises ParseError.
+    """Read a past timestamp from the column `name` and any separate time, AM/PM and zone columns. Raises ParseError.
 
-    The zone is the first of: the cell's, the time zone column's, the heading's and `default_zone`.
+    The time zone comes from the value itself, else the time zone column, else a column heading, else `default_zone`.
     """
     date_cell = row.get_cell(name)
     time_cell = row.get_cell("time")
@@ -79,7 +79,7 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
 
     if value.year < MIN_YEAR:
         raise ParseError(f"“{excerpt(date_cell.text)}” is too far in the past.")
-    if value.year > now.year + 1:  # checked first, because converting the year 9999 overflows
+    if value.year > now.year + 1:  # a rough check before the exact one below, whose zone conversion could overflow
         raise ParseError(f"“{excerpt(date_cell.text)}” is in the future.")
     if _ends_on_next_day(value, date_cell, time_cell, row.get_cell("start_time")):
         value += timedelta(days=1)
@@ -106,7 +106,10 @@ def _append_meridiem(cell: Cell, meridiem_cell: Cell) -> Cell:
 
 
 def _ends_on_next_day(value: datetime, date_cell: Cell, time_cell: Cell, start_cell: Cell) -> bool:
-    """Return whether the row has a start date and runs past midnight, as in 23:45 to 00:10."""
+    """Return whether `value` combines a start date with an end time that falls after midnight.
+
+    For example, with the columns “Date”, “Start time” (23:45) and “End time” (00:10), the end is one day after “Date”.
+    """
     if not is_time_of_day(start_cell.text) or not is_time_of_day(time_cell.text):
         return False
     is_start_date_with_end_time = not _has_end_heading(date_cell) and _has_end_heading(time_cell)
@@ -121,7 +124,10 @@ def _has_end_heading(cell: Cell) -> bool:
 
 
 def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> JoinedTime:
-    """Combine the two cells. If they contradict each other, use the date cell and warn. Raises ParseError."""
+    """Combine a date cell and a time cell, either of which may hold a full timestamp. Raises ParseError.
+
+    If they contradict each other, return the date cell's value with a warning.
+    """
     date_value = parse_timestamp(date_cell.text, date_order)
     date_has_time = date_value.time() != time.min  # spreadsheets append midnight to dates
     if not time_cell.text:
@@ -140,13 +146,14 @@ def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> Jo
     else:
         raise ParseError(f"Invalid time: {time_cell.description}. Use the format 17:45.")
 
-    if time_value.date() != date_value.date():
+    dates_differ = time_value.date() != date_value.date()
+    times_differ = date_has_time and (time_value.hour, time_value.minute) != (date_value.hour, date_value.minute)
+    if dates_differ or times_differ:
         return JoinedTime(date_value, mismatch_warning)
-    if not date_has_time:
-        return JoinedTime(time_value.replace(tzinfo=time_value.tzinfo or date_value.tzinfo))
-    if time_value.hour == date_value.hour and time_value.minute == date_value.minute:
+    # The cells agree. Use one that has the time of day, and take a missing zone from the other.
+    if date_has_time:
         return JoinedTime(date_value.replace(tzinfo=date_value.tzinfo or time_value.tzinfo))
-    return JoinedTime(date_value, mismatch_warning)
+    return JoinedTime(time_value.replace(tzinfo=time_value.tzinfo or date_value.tzinfo))
 
 
 def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) -> tzinfo | None:
@@ -163,10 +170,11 @@ def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) ->
 
 
 def _list_remark_warnings(cells: tuple[Cell, ...], default_zone: tzinfo) -> list[str]:
-    """Return a warning for each remark in a heading that may mean a time zone, as in “Date (Berlin)”."""
+    """Warn about bracketed text in a heading that may be an unrecognised time zone, as in “Date (Berlin)”."""
     warnings = []
     for cell in cells:
         for remark in REMARK_RE.findall(cell.heading):
-            if not FORMAT_REMARK_RE.search(remark):
+            is_format_hint = FORMAT_REMARK_RE.search(remark)  # such as “YYYY-MM-DD” or “optional”
+            if not is_format_hint:
                 warnings.append(f"“{remark}” in “{cell.heading}” is not a known time zone. Using {default_zone}.")
     return warnings

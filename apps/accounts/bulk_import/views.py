@@ -39,6 +39,8 @@ def import_page(request: Request, kind: Importer) -> HttpResponse:
     if request.GET.get("format") == "csv":
         columns = [column.name for column in kind.main_columns]
         return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(import_context), downloaded_by=request.person)
+
+    # A GET after reauthentication restores the interrupted submission, which is previewed but not applied.
     form_data = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
     form = ImportForm(kind, request.person, form_data, request.FILES or None, initial=request.GET.dict())
     if not form.is_valid():
@@ -63,7 +65,7 @@ def _try_build_preview(importer: Importer, import_context: ImportContext, form: 
     try:
         return build_preview(importer, import_context, form.read_content())
     except ForbiddenError:
-        raise
+        raise  # a permission error gets a 403 response, not a form error
     except ApplicationError as error:
         add_form_error(form, error)
         return None
@@ -74,13 +76,14 @@ def _try_apply_import(
 ) -> bool:
     """Save the new rows and return True, or add the error to the form and return False."""
     try:
-        follow_up = apply_import(preview, import_context)
+        follow_up_message = apply_import(preview, import_context)
     except ForbiddenError:
-        raise
+        raise  # a permission error gets a 403 response, not a form error
     except ApplicationError as error:
         form.add_error(None, error.message)
         return False
-    messages.success(request, f"{preview.importer.format_count(len(preview.new_rows))} added. {follow_up}")
+    count_label = preview.importer.format_count(len(preview.new_rows))
+    messages.success(request, f"{count_label} added. {follow_up_message}")
     return True
 
 
@@ -102,9 +105,10 @@ def _render_page(request: Request, importer: Importer, form: ImportForm, preview
 def _group_rows(preview: ImportPreview) -> list[PreviewGroup]:
     """Group the rows by outcome, omitting empty groups."""
     rows_without_warnings = [row for row in preview.new_rows if row.entry and not row.entry.warnings]
+    warning_css_class = "person"
     groups = [
         _build_group("Invalid", preview.invalid_rows, css_class="broken"),
-        _build_group("New, with warnings", preview.warned_rows, css_class="person"),
+        _build_group("New, with warnings", preview.warned_rows, css_class=warning_css_class),
         _build_group("New", rows_without_warnings),
         _build_group("Skipped", preview.skipped_rows),
     ]

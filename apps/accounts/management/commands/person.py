@@ -23,7 +23,7 @@ class Command(BaseCommand):
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        subparsers = parser.add_subparsers(dest="deed", required=True)
+        subparsers = parser.add_subparsers(dest="deed", required=True)  # "deed" holds the subcommand name
         create_parser = subparsers.add_parser("create", help="add a user")
         create_parser.add_argument("email", nargs="?", metavar="EMAIL")
         create_parser.add_argument("--organisation", required=True, metavar="SLUG")
@@ -79,7 +79,7 @@ class Command(BaseCommand):
         )
 
     def _create(self, organisation: Organisation, options: dict[str, Any]) -> None:
-        """Add the person. If they have no password, print the link for setting one."""
+        """Add the person. Print the password setup link if they were invited or have no password."""
         # `--role` takes several values, so argparse reads an email that follows it as another role.
         email = options["email"] or _find_email_among_roles(options["roles"])
         roles = [role for role in options["roles"] if role != email]

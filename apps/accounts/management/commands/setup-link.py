@@ -20,5 +20,6 @@ class Command(BaseCommand):
         try:
             self.stdout.write(first_administrator.create_link())
         except ApplicationError as error:
+            # An organisation already exists. With --if-empty, that is expected and is not reported.
             if not options["if_empty"]:
                 self.stderr.write(error.message)

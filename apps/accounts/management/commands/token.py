@@ -18,7 +18,7 @@ class Command(BaseCommand):
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        subparsers = parser.add_subparsers(dest="deed", required=True)
+        subparsers = parser.add_subparsers(dest="deed", required=True)  # "deed" holds the subcommand name
         create_parser = subparsers.add_parser("create", help="create a token")
         create_parser.add_argument("--user", required=True, metavar="EMAIL")
         create_parser.add_argument("--name", required=True)
