@@ -103,6 +103,7 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         otherwise=fallback_policy,
     )
 
+    # A slot is one required vote, with the roles that may cast it. Each slot needs a different person.
     pool = _CandidatePool(organisation, policy_decision, query.environment or organisation)
     slot_roles = expand_slots(policy_decision.required_approvers)
     eligible_by_slot = [pool.list_eligible(roles) for roles in slot_roles]

@@ -69,9 +69,9 @@ class OtherApprovers(NamedTuple):
 
 
 def request_second_approval(change: SensitiveChange, by: Person) -> PendingChange | None:
-    """Request approval from another holder of the strongest affected permission. Return None if there is none.
+    """Request a second person's approval for a sensitive change. An identical open request is reused.
 
-    Idempotent: an identical open request is reused.
+    Returns None if no one else could approve it, in which case the caller may apply the change directly.
     """
     approvers = _find_other_approvers(by, change.affected_permissions)
     if approvers and change.ignores_link_duplicates and not _has_separately_invited_approver(by):
@@ -81,7 +81,7 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
         return None
 
     independent_people = _filter_independent(approvers.people, by, change)
-    content = {"deed": change.action, "arguments": dict(change.arguments)}
+    content = {"deed": change.action, "arguments": dict(change.arguments)}  # "deed" is the stored key for the action
     content_hash = lifecycle.hash_content(content)
     identical = _get_open_requests(change.subject).filter(content_hash=content_hash, requester=by)
     approval_request = identical.first()
@@ -96,8 +96,9 @@ def _create_request(
     """Open the approval request for a change. It needs at least one vote from a role with the approvers' permission."""
     lock_rules_shared(by.organisation_id)
     permission = approvers.permission
-    grant = approvers.grant
+    grant = approvers.grant  # set if the approvers have the permission only in one service or environment
     roles = [grant.role.slug] if grant else _list_role_slugs_with(by.organisation_id, permission)
+    # `floor` makes this policy a minimum, which a stricter rule overrides.
     fallback_policy = SubjectPolicy(
         POLICY_NAME, {"any_of": roles, "needed": 1}, due_minutes=None, expires_minutes=EXPIRES_MINUTES, floor=True
     )
@@ -115,7 +116,7 @@ def _create_request(
         requester=by,
         content=content,
         rule_reason=change.detail[:MAX_TEXT_LENGTH],
-        causes=change.involved_people,
+        causes=change.involved_people,  # their approval alone is not enough
         service=grant.service if grant else None,
         environment=grant.environment if grant else None,
         **policy_kwargs,
@@ -144,7 +145,7 @@ def apply_approved_change(approval_request: ApprovalRequest, by: Person | System
     try:
         with transaction.atomic():
             CHANGE_HANDLERS[change.action](approval_request.requester, change.arguments)
-    except OperationalError as error:  # two changes blocked on each other's requests
+    except OperationalError as error:  # two concurrent changes each waited for a lock on the other's request
         raise ApplicationError(
             "Another change to the approval requirements is in progress. Nothing was changed. Try again."
         ) from error
@@ -152,7 +153,7 @@ def apply_approved_change(approval_request: ApprovalRequest, by: Person | System
 
 
 def store_change(approval_request: ApprovalRequest, action: str, arguments: Mapping[str, object]) -> None:
-    """Mark the request as a control change and store the action to run on approval."""
+    """Mark the request as one that weakens an approval control, and store the action to run once it is granted."""
     ControlChange.objects.create(
         organisation_id=approval_request.organisation_id,
         approval_request=approval_request,
@@ -162,7 +163,7 @@ def store_change(approval_request: ApprovalRequest, action: str, arguments: Mapp
 
 
 def notify_approvers(approval_request: ApprovalRequest, by: Person | System) -> None:
-    """Notify everyone with the permission that a control was weakened. Does nothing for other requests."""
+    """Notify the other eligible approvers that an approval control was weakened. Does nothing for other requests."""
     if not ControlChange.objects.filter(approval_request=approval_request).exists():
         return
     recipients = set(_list_voters(approval_request)) - {by}
@@ -213,7 +214,11 @@ def _describe_granted_change(approval_request: ApprovalRequest) -> str:
 
 
 def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> OtherApprovers | None:
-    """Return the other holders of the strongest applicable permission, or else those of a scoped grant."""
+    """Return the people other than `by` who can approve a change to these permissions, or None if there are none.
+
+    Organisation-wide holders of the strongest permission are preferred, then those of weaker ones. The last resort is
+    a role that may approve only in one service or environment (a `Grant`).
+    """
     for permission in _list_applicable_permissions(affected_permissions):
         role_slugs = _list_role_slugs_with(by.organisation_id, permission)
         people = list(get_approvers(by.organisation_id, role_slugs).exclude(pk=by.pk))
@@ -294,13 +299,17 @@ def _to_pending_change(approval_request: ApprovalRequest, approvers: Iterable[Pe
 
 
 def _enforce_removal_cooldown(by: Person) -> None:
-    """Raise ApplicationError if another approver was removed recently, so removing approvers cannot bypass them."""
+    """Raise ApplicationError if another approver was removed recently.
+
+    A sole approver may make sensitive changes alone, so this stops a user from removing the others first.
+    """
     cutoff = database_now() - APPROVER_REMOVAL_COOLDOWN
     recent_events = Event.objects.filter(
         organisation_id=by.organisation_id,
         kind__in=[kind.name for kind in REMOVAL_EVENT_KINDS],
         occurred_at__gt=cutoff,
     )
+    # Ignore events without a user as their actor, and those about the requester's own account.
     changes_to_others = recent_events.exclude(actor_id=None).exclude(subject_id=str(by.pk))
     for event in changes_to_others.order_by("-pk"):
         if _removes_approver(event):

@@ -71,13 +71,13 @@ def void_outdated_requests(
 
 
 def void_unverified_requests(person: Person) -> None:
-    """Void the open requests of an account that its owner has just reclaimed.
+    """Void the open requests that an account made before its owner verified their email address.
 
-    The user who copied its invite link may have made those requests. After the reclaim, the two accounts no longer
-    count as suspected duplicates, so that user could approve them.
+    Another user who copied the account's invite link may have made them. After the verification, the two accounts no
+    longer count as possibly the same person, so that user could approve their own requests.
     """
     copier_id = person.invite_link_copied_by
-    is_confirmed_distinct = copier_id in person.distinct_from
+    is_confirmed_distinct = copier_id in person.distinct_from  # confirmed to be two different people
     if copier_id is None or is_confirmed_distinct:
         return
     reason = f"it was made before {person.name} verified their email address; submit it again"
@@ -111,7 +111,7 @@ def _lock_requests_nowait(request_ids: set[UUID]) -> None:
 def _is_outdated(approval_request: ApprovalRequest) -> bool:
     """Return whether the current rules give a different policy decision than the one stored on the request."""
     decision_inputs = approval_request.rule["decided_by"]
-    stored_subject_policy = decision_inputs["own"]
+    stored_subject_policy = decision_inputs["own"]  # the policy that the subject declares, such as a playbook's
     subject_policy = SubjectPolicy.from_json(stored_subject_policy) if stored_subject_policy else None
     situation = Situation.from_json(decision_inputs["situation"])
     current_decision = evaluate_situation(approval_request.organisation_id, situation, subject_policy)

@@ -54,7 +54,7 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
         return "Service tokens cannot approve or reject requests."
     if person.organisation_id != approval_request.organisation_id or not person.active:
         return "You are not an eligible approver for this request."
-    if approval_request.state == ApprovalState.OPEN and not approval_request.slots.all():
+    if approval_request.state == ApprovalState.OPEN and not approval_request.slots.all():  # no votes are required
         return "This request does not need approval. Start it from its page."
     if approval_request.requester_id == person.pk:
         return "You cannot approve your own request."
@@ -68,7 +68,10 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
 
 
 def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
-    """Explain why no slot fits: conflict of interest, a substitute's waiting time, a missing permission or role."""
+    """Explain why the voter can cast none of the missing votes (slots).
+
+    The reason is a conflict of interest, a backup approver's waiting time, a missing permission or a missing role.
+    """
     if denial_reason := get_last_slot_denial_reason(voter.person, approval_request):
         return denial_reason
     open_slots = list_open_slots(approval_request)
@@ -85,6 +88,7 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
         return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
 
     needed_slugs = {role for slot in open_slots for role in slot.roles}
+    # A voter who has a required role, or needs none, can only be lacking the permission.
     held_slugs = sorted(needed_slugs & voter.role_slugs)
     if held_slugs:
         held_names = join_role_names(held_slugs, names, "and")
@@ -111,7 +115,8 @@ def find_slot(
 def list_eligible_slots(
     voter: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
 ) -> list[SlotAssignment]:
-    """Return the open slots that the voter could fill: their own roles first, then those where they substitute."""
+    """Return the missing votes (slots) that the voter could cast: in their own roles first, then as a substitute."""
+    # The final vote is refused if the request would otherwise be granted without an independent approver.
     if get_last_slot_denial_reason(voter.person, approval_request):
         return []
     assignments = []

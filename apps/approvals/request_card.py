@@ -33,6 +33,7 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
 
     Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes.
     """
+    # A slot is one required vote. `vote_source` is the request's pre-approval if it has one, or else the request.
     votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
     slots = list(approval_request.vote_source.slots.all())
     names_by_role = get_role_names(approval_request.organisation_id)
@@ -74,7 +75,7 @@ def _build_slot_rows(
     votes_by_slot: Mapping[UUID, Vote],
     names_by_role: Mapping[str, str],
 ) -> list[dict[str, object]]:
-    """Return one row per slot: its vote, or its pending approvers, substitutes and last reminder."""
+    """Return one display row per required vote (slot): who cast it, or who still can and when they were reminded."""
     unvoted_slots = [slot for slot in slots if slot.pk not in votes_by_slot]
     pending_slots = unvoted_slots if approval_request.state == ApprovalState.OPEN else []
     holders = _get_holder_names(approval_request, pending_slots)
@@ -125,6 +126,7 @@ def _build_unvoted_row(
 
     approver_names = sorted({name for role in roles for name in holders.get(role, [])})
     if roles and not approver_names:
+        # People involved in causing the request may hold the role without being eligible.
         vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
         return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
 

@@ -119,6 +119,7 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Model |
     may(by, PROPOSE, environment).raise_if_denied()
     permission = may_open(by, environment, allowed=organisation.break_glass_allowed)
     if not permission:
+        # Every other denial uses the code for an earlier session that has not been reviewed.
         code = "break_glass_off" if permission.reason == DISABLED_MESSAGE else "review_missing"
         raise ForbiddenError(permission.reason, code=code)
 
@@ -185,6 +186,7 @@ def may_review(person: Person, session: BreakGlass) -> PermissionResult:
     """Check that the reviewer is a different person who is an administrator or can approve in the environment."""
     if person.pk == session.person_id:
         return deny("You cannot review your own break-glass session.")
+    # `match_label` names what two suspected duplicate accounts have in common.
     if match_label := get_cached_duplicates(person).get((person.pk, session.person_id)):
         return deny(
             f"Your account may be a duplicate of {session.person.name} ({session.person.email}), who opened "

@@ -30,6 +30,7 @@ def require_confirmation(approval_request: ApprovalRequest) -> None:
 def confirm_request(approval_request: ApprovalRequest, *, by: Person) -> ApprovalRequest:
     """Confirm that `by` made the request, and remind its approvers. Does nothing if it needs no confirmation.
 
+    A request made in chat needs this, because only the chat app's secret authenticated it.
     Raises ForbiddenError for anyone but the requester, and ApplicationError if the request is closed.
     """
     approval_request = ApprovalRequest.objects.select_for_update().get(pk=approval_request.pk)

@@ -54,6 +54,7 @@ def escalate_due() -> int:
 
 @transaction.atomic
 def _escalate_request(request_id: UUID, now: datetime) -> int:
+    """Mark the request's due escalation levels as reached. Return how many, or 0 if it is locked or closed."""
     approval_request = (
         ApprovalRequest.objects.select_for_update(skip_locked=True)
         .filter(pk=request_id, state=ApprovalState.OPEN)
@@ -92,7 +93,7 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
         approval_request,
         by=SYSTEM,
         roles=join_names(role_labels, "and"),
-        rung=level.position,
+        rung=level.position,  # the stored key for the escalation level
         url=approval_request.url,
         minutes=round((level.at - approval_request.requested_at).total_seconds() / 60),
         people=sorted(person_ids),

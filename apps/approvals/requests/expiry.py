@@ -83,6 +83,7 @@ def _mark_overdue(request_id: UUID) -> int:
     approval_request.save(update_fields=["overdue_recorded_at"])
     missing_roles = permissions.format_needed_roles(approval_request)
     backup_approvers = substitutes.describe_available(approval_request)
+    # The event's message appends this directly to its previous sentence, hence the leading full stop.
     backup_sentence = f". {backup_approvers.description}" if backup_approvers.description else ""
     record_request_event(
         events.OVERDUE,

@@ -54,9 +54,10 @@ def register_decision_handlers(
     allows_break_glass: bool = False,
     section: SectionBuilder | None = None,
 ) -> None:
-    """Register the callbacks for granted, rejected and expired requests of `kind`, and the source of their facts.
+    """Register the callbacks for granted, rejected and expired requests of `kind`. Call it from an app's `ready()`.
 
-    Call from an app's `ready()`.
+    `facts` and `section` supply content for approvers. Pass `consumes_votes=False` if the approved action itself has
+    Postgres count the votes and mark them as used.
     """
     DECISION_HANDLERS[kind] = DecisionHandlers(
         granted, rejected, expired, facts, consumes_votes, allows_break_glass, section

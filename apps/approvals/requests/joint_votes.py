@@ -77,9 +77,10 @@ def is_satisfied(approval_request: ApprovalRequest) -> bool:
 
 
 def get_vote_scope(person: Person, requests: Sequence[ApprovalRequest], *, now: datetime, role: str = "") -> VoteScope:
-    """Return the slots that the person's decision would fill and the requests that it would confirm.
+    """Return what one decision by the person would do to requests that are approved together.
 
-    Where the person could fill several slots, the one for `role` is preferred.
+    On a request that needs approvers, it fills a slot (one required vote), preferably the one for `role`. A request
+    that needs no approvers is confirmed instead. If it would do neither, the result says why.
     """
     if closed_reason := _get_closed_reason(requests, now):
         return VoteScope(deny(closed_reason))
@@ -122,7 +123,7 @@ def require_participant(person: Person, requests: Sequence[ApprovalRequest]) -> 
 
 @transaction.atomic
 def vote_jointly(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> Vote | None:
-    """Decide the joint approval that the request belongs to, and return the first vote cast, if any.
+    """Apply one ballot to all requests that are approved together with this one. Return the first vote cast, if any.
 
     The last approval grants every request in the same transaction, and a rejection rejects them all. Repeating a
     decision changes nothing. Raises the same errors as `vote_on_request`.
@@ -132,6 +133,7 @@ def vote_jointly(approval_request: ApprovalRequest, ballot: Ballot, *, by: Perso
         raise ForbiddenError("You are not an eligible approver for this request.")
     assert approval_request.joint_id is not None
     requests = lock_requests(approval_request.joint_id)
+    # First drop the decisions of people who have since lost the permission to make them.
     for locked_request in requests:
         withdraw_lapsed_votes(locked_request)
         _withdraw_lapsed_confirmation(locked_request)
@@ -151,7 +153,11 @@ def vote_jointly(approval_request: ApprovalRequest, ballot: Ballot, *, by: Perso
 
 
 def _approve(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballot, *, by: Person) -> Vote | None:
-    """Store the person's votes and confirmations, and return the first vote. Grants the requests once satisfied."""
+    """Approve requests that are decided together, and return the first vote cast, if any.
+
+    The person votes on the requests in `scope.assignments`, and confirms those that need no approver. All requests are
+    granted once each has what it needs.
+    """
     votes.require_acceptance(scope, ballot.accepts, ballot.confirm)
     cast_votes = []
     for voted_request, assignment in scope.assignments:
@@ -210,7 +216,7 @@ def _get_earlier_decision(
     has_confirmed = any(candidate.confirmed_by_id == by.pk for candidate in requests)
     repeats_confirmation = decision == "approve" and has_confirmed
     if repeats_confirmation and state in {ApprovalState.OPEN, ApprovalState.GRANTED}:
-        return None  # a confirmation has no vote
+        return None  # they confirmed a request that needs no approvers, which stores no vote
 
     if _get_closed_reason(requests, now):
         # An expired request stays OPEN until a periodic task closes it.
@@ -221,9 +227,9 @@ def _get_earlier_decision(
 
 def _reject(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballot, *, by: Person) -> Vote:
     """Store a rejection in each of the person's slots, reject every request and return the first vote."""
-    if not scope.assignments:
+    if not scope.assignments:  # the person can cast no vote, and could only confirm requests that need no approvers
         raise ForbiddenError("Only an approver can reject this request. Cancel the rollback instead.")
-    rejection = replace(ballot, accepts=())
+    rejection = replace(ballot, accepts=())  # a rejection accepts no data loss or risk
     cast_votes = [
         votes.store_vote(voted_request, assignment, rejection, by=by) for voted_request, assignment in scope.assignments
     ]
@@ -245,7 +251,10 @@ def _confirm(approval_request: ApprovalRequest, by: Person) -> None:
 
 
 def _withdraw_lapsed_confirmation(approval_request: ApprovalRequest) -> None:
-    """Withdraw the confirmation of an open request if the person who gave it could no longer start it alone."""
+    """Withdraw an open request's confirmation if the person who gave it has lost the permission to propose.
+
+    A confirmation takes the place of votes on a request that needs no approvers.
+    """
     person = approval_request.confirmed_by
     if person is None or approval_request.state != ApprovalState.OPEN:
         return

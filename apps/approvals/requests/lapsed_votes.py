@@ -73,7 +73,10 @@ def _lock_and_withdraw(request_id: UUID) -> int:
 
 
 def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
-    """Withdraw the lapsed votes of an open request and return the count. The caller must hold its row lock."""
+    """Withdraw the votes of people who may no longer vote on an open request, and return the count.
+
+    The caller must hold the request's row lock.
+    """
     vote_ids = [vote.id for vote in _find_lapsed(request_id=approval_request.pk)]
     if not vote_ids:
         return 0
@@ -96,14 +99,14 @@ def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
 
 
 def _find_lapsed(organisation_id: UUID | None = None, request_id: UUID | None = None) -> list[LapsedVote]:
-    """Return the lapsed votes on open requests."""
+    """Return the votes on open requests whose voters are no longer eligible. A None argument does not filter."""
     with connection.cursor() as cursor:
         cursor.execute(LAPSED_VOTES_SQL, {"organisation": organisation_id, "question": request_id})
         return [LapsedVote(*row) for row in cursor.fetchall()]
 
 
 def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_role: dict[str, str]) -> str:
-    """Return the most likely reason why the vote lapsed."""
+    """Return the most likely reason why the voter is no longer eligible, so that their vote has stopped counting."""
     person = vote.person
     role = names_by_role.get(vote.role, vote.role)
     is_active = person.active and person.user is not None and person.user.is_active
