@@ -132,16 +132,17 @@ def register_credential_revoker(revoker: Callable[[Person], None]) -> None:
 
 
 def reclaim_account(user: User) -> None:
-    """Revoke every credential of an unverified account, whose owner has just proved their email address.
+    """Revoke every credential of an account whose owner has just verified their email address for the first time.
 
-    The account was set up through a copied invite link, possibly by the administrator who copied it.
+    The account was set up through an invite link that an administrator copied rather than emailed, so its existing
+    credentials may belong to that administrator.
     """
     user.set_unusable_password()
     user.is_email_unverified = False
     user.save(update_fields=["password", "is_email_unverified"])
     Authenticator.objects.filter(user=user).delete()
     revoke(user)
-    with unrestricted():
+    with unrestricted():  # bypass row-level security to reach all of the user's organisations
         for person in Person.objects.filter(user=user).order_by("organisation_id"):
             person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
             for revoker in _credential_revokers:
@@ -175,7 +176,7 @@ def list_active_people(user: User) -> list[Person]:
 
 def record_account_event(event_kind: EventKind, user: User, **details: Any) -> int:
     """Record an account event in each organisation where the user is active, and return their number."""
-    with unrestricted():
+    with unrestricted():  # bypass row-level security, which limits queries to one organisation
         people = list_active_people(user)
         for person in people:
             record_event(event_kind, person, by=person, **details)
@@ -199,8 +200,9 @@ def is_signed_in(key: str) -> bool:
 def filter_valid_tokens(token_ids: set[str]) -> set[str]:
     """Return the IDs of tokens that are not revoked or expired and whose owner is still active."""
     unexpired = Q(expires_at=None) | Q(expires_at__gt=timezone.now())
-    user_active = Q(person__user=None) | Q(person__user__is_active=True)
-    owner_active = Q(person=None) | (Q(person__active=True) & user_active)
+    user_active = Q(person__user=None) | Q(person__user__is_active=True)  # a Person need not have a login
+    is_service_account = Q(person=None)
+    owner_active = is_service_account | (Q(person__active=True) & user_active)
     valid_tokens = Token.objects.filter(
         unexpired, owner_active, pk__in=[UUID(token_id) for token_id in token_ids], revoked_at=None
     )

@@ -38,7 +38,7 @@ class Visibility:
 
     @property
     def key(self) -> str:
-        """A key shared by actors with equal visibility, so they can share a rendering. See `parse_visibility_key`."""
+        """This visibility as a cache key, which `parse_visibility_key` can decode. Empty means unrestricted."""
         if self.unrestricted:
             return ""
         id_sets = (self.services, self.environments, self.parent_services)
@@ -46,10 +46,11 @@ class Visibility:
         return ";".join(id_lists)
 
     def includes(self, scope: Scope) -> bool:
-        """Return whether the scope is visible. The empty scope always is."""
+        """Return whether a service or environment is visible. An empty (organisation-wide) scope always is."""
         if self.unrestricted or not scope:
             return True
         if scope.environment is None:
+            # Access to one environment also makes its parent service visible.
             return scope.service in self.services | self.parent_services
         return scope.service in self.services or scope.environment in self.environments
 
@@ -58,14 +59,14 @@ FULL_VISIBILITY = Visibility(unrestricted=True)
 
 
 def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
-    """Return the scopes in which a Person, a service account or SYSTEM has `permission`.
+    """Return the services and environments in which a Person, a service account or SYSTEM has `permission`.
 
-    Costs at most one query in addition to that of `may`.
+    The result is cached on the Person. It costs at most one query more than a permission check.
     """
     if isinstance(person, System) or permission in get_permissions(person):
-        return FULL_VISIBILITY
+        return FULL_VISIBILITY  # the permission applies to the whole organisation
     if not isinstance(person, Person):
-        return Visibility()
+        return Visibility()  # nothing is visible, because only people have per-service grants
     cache = person.__dict__.setdefault("_visibility_cache", {})
     if permission not in cache:
         scope_ids = get_scopes_with_permission(person, permission)
@@ -111,14 +112,12 @@ def filter_visible_to(queryset: QuerySetT, person: Principal) -> QuerySetT:
 
 
 def filter_by_visibility(queryset: QuerySetT, visibility: Visibility) -> QuerySetT:
-    """Exclude rows in services outside `visibility`. Rows that belong to no service are kept.
-
-    A model whose rows can span services declares `visibility_key`, which is set on each row so that it can hide the
-    services that the viewer may not see.
-    """
+    """Exclude rows in services outside `visibility`. Rows that belong to no service are kept."""
     if visibility.unrestricted:
         return queryset
     if hasattr(queryset.model, "visibility_key"):
+        # A row of this model can span several services. Attach the viewer's serialised visibility to it, so that the
+        # instance can later leave out the services that the viewer may not see.
         queryset = queryset.annotate(visibility_key=Value(visibility.key))
     return queryset.filter(_build_filter(queryset.model, visibility))
 
@@ -129,7 +128,7 @@ def can_see(person: Actor, instance: object) -> bool:
 
 
 def _get_parent_services(environments: IdSet) -> IdSet:
-    """Return the services of these environments. Their names are visible, but their other environments are not."""
+    """Return the IDs of the services that own these environments, each of which must appear in a role grant."""
     if not environments:
         return NO_IDS
     grants = Grant.objects.filter(environment__in=environments)
@@ -139,12 +138,13 @@ def _get_parent_services(environments: IdSet) -> IdSet:
 def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") -> Q:
     """Return the filter for visible rows of `model`, reached through the lookup `prefix`."""
     if model._meta.label_lower == SERVICE_LABEL:
+        # `parent_services` are the services that own the visible environments.
         return _prefixed_q(prefix, pk__in=visibility.services | visibility.parent_services)
     if model._meta.label_lower == ENVIRONMENT_LABEL:
         in_visible_service = _prefixed_q(prefix, service__in=visibility.services)
         return in_visible_service | _prefixed_q(prefix, pk__in=visibility.environments)
 
-    # A row without a service or environment of its own inherits the visibility of its parent.
+    # A row without a service or environment of its own inherits the visibility of its parent, such as an incident.
     field_names = {field.name for field in model._meta.local_fields}
     parent_fields: list[str] = [name for name in PARENT_FIELDS if name in field_names]
     parent_visible = _build_parent_filter(model, parent_fields, visibility, prefix)
@@ -157,7 +157,11 @@ def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") 
 
 
 def _build_parent_filter(model: type[Model], parent_fields: list[str], visibility: Visibility, prefix: str) -> Q:
-    """Return the filter that requires a row's first non-null parent to be visible. A row without one passes."""
+    """Return the filter for rows whose parent object, such as an incident, is visible.
+
+    `parent_fields` are foreign keys in order of priority, and the first non-null one is the parent. A row without a
+    parent is visible. `prefix` is the lookup path from the queried model to `model`.
+    """
     if not parent_fields:
         return Q()
     field_name, *remaining_fields = parent_fields
@@ -173,7 +177,11 @@ def _build_parent_filter(model: type[Model], parent_fields: list[str], visibilit
 
 
 def _build_scope_filter(scope_fields: list[str], visibility: Visibility, prefix: str) -> Q:
-    """Return the filter for rows in a visible scope. `scope_fields` lists which scope columns the model has."""
+    """Return the filter for rows whose service or environment is visible.
+
+    `scope_fields` lists which of these two columns the model has, and `prefix` is the lookup path to the model.
+    `visibility.parent_services` are the services that own the visible environments.
+    """
     if scope_fields == ["service"]:
         return _prefixed_q(prefix, service__in=visibility.services | visibility.parent_services)
     in_visible_environment = _prefixed_q(prefix, environment__in=visibility.environments)

@@ -75,16 +75,17 @@ class AccountAdapter(DefaultAccountAdapter):
         """Save a new password, and revoke the user's API tokens and all sessions except the current one."""
         is_first_password = not user.has_usable_password()
         super().set_password(user, password)
-        if is_first_password:
+        if is_first_password:  # for a user with exactly one invitation, setting a password implies accepting it
             membership.accept_sole_invitation(user)
         request = context.request
         current_session_key = request.session.session_key if request.user == user else None
         sessions.revoke(user, except_key=current_session_key)
-        with unrestricted():
+        with unrestricted():  # bypass row-level security to reach all of the user's organisations
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
                 token_suffix = f" and {revoked_count} token{pluralize(revoked_count)}" if revoked_count else ""
-                record_event(PASSWORD_CHANGED, person, by=person, ended=f"Other sessions{token_suffix}")
+                revoked_description = f"Other sessions{token_suffix}"
+                record_event(PASSWORD_CHANGED, person, by=person, ended=revoked_description)
 
     @transaction.atomic
     def login(self, request: HttpRequest, user: User) -> None:

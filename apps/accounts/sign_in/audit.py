@@ -37,7 +37,7 @@ def record_sign_in(request: HttpRequest, user: User) -> None:
     client_ip = rate_limits.get_client_ip(request) or "localhost"
     methods = _describe_auth_methods(request, user)
     organisation_count = sessions.record_account_event(SIGNED_IN, user, ways=methods, browser=browser, place=client_ip)
-    if organisation_count == 0:  # the user is not active anywhere
+    if organisation_count == 0:  # a user who is deactivated everywhere gets no access, so audit this as a failure
         queue_failure(request, user.email, DEACTIVATED)
 
 
@@ -53,20 +53,22 @@ def queue_failure(request: HttpRequest, email: str, reason: str) -> None:
 
 
 def record_queued_failures() -> int:
-    """Record queued failures for accounts without a recent failure event, and discard those for unknown emails.
+    """Move queued failed sign-ins to the audit log, throttled per account. Those for unknown emails are discarded.
 
     Every worker calls this every few seconds. Returns the number of events recorded.
     """
     emails = FailedSignIn.objects.order_by().values_list("email", flat=True).distinct()
-    # Users sometimes type their password as the email, so a failure is logged under a hash.
-    return sum(process_each(emails, _record_failures_for, key=hash, limit=BATCH_SIZE))
+    # `key` names an item in error logs. Hash it, because users sometimes type their password into the email field.
+    event_counts = process_each(emails, _record_failures_for, key=hash, limit=BATCH_SIZE)
+    return sum(event_counts)
 
 
 @transaction.atomic
 def _record_failures_for(email: str) -> int:
-    """Replace the email's queued attempts with one event per membership, and return the number of events.
+    """Turn an email's queued failed sign-ins into an audit event in each of its organisations. Return the event count.
 
-    The attempts stay queued while another worker has the email or the account has a recent failure event.
+    The attempts stay queued if another worker is processing this email, or if an event was recorded for it recently.
+    Attempts for an unknown email are discarded.
     """
     has_lock = _try_lock_email(email)
     if not has_lock:
@@ -121,7 +123,7 @@ def _describe_auth_methods(request: HttpRequest, user: User) -> str:
             label = settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "single sign-on"
         else:
             factor_type = str(auth_record.get("type"))
-            label = METHOD_LABELS.get(factor_type, method)
+            label = METHOD_LABELS.get(factor_type, method)  # only MFA records have a type
         if label not in labels:
             labels.append(label)
     return " and ".join(labels) or "a link"

@@ -59,8 +59,8 @@ def handle_logout_token(request: HttpRequest, token: str) -> int:
     uid = single_sign_on.compute_uid(claims)
     sid = str(claims.get("sid") or "")  # the provider's session ID; empty means all sessions
 
-    # A login that waits for its second factor has no user session to end, so it checks this marker when it completes.
-    # The marker is committed first: a concurrent login either sees it, or has already saved its session.
+    # A login still waiting for MFA has no session to revoke. Write a random logout marker, which makes such a login
+    # abort on completion. Write it before revoking: a concurrent login then either sees it or has saved its session.
     cache.set(_marker_key(uid, sid), secrets.token_hex(8), timeout=allauth_settings.LOGIN_TIMEOUT)
     return _revoke_sessions(uid, sid)
 

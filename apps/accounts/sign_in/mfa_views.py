@@ -111,6 +111,7 @@ def add_passkey(request: Request) -> HttpResponse:
     """Show the passkey registration page, then save the credential that the browser created."""
     _require_reauthentication(request)
     has_credential = "credential" in request.POST
+    # allauth's "passwordless" checkbox is always on, so that every passkey can be used to sign in by itself.
     form_data = {**mfa.sanitise_credential(request.POST, RegistrationResponse), "passwordless": "on"}
     form = AddWebAuthnForm(form_data if has_credential else None, user=request.user)
     if has_credential and form.is_valid():

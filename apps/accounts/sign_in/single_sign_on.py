@@ -182,7 +182,8 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
         claims = sociallogin.account.extra_data["id_token"]
         try:
             with transaction.atomic():
-                if sociallogin.state.get("process") == AuthProcess.REDIRECT:
+                is_reauthentication = sociallogin.state.get("process") == AuthProcess.REDIRECT
+                if is_reauthentication:
                     _handle_reauthentication(request, sociallogin, claims)
                 else:
                     _handle_sign_in(request, sociallogin, claims)
@@ -236,14 +237,14 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc
     if user is None:
         raise SignInRejectedError(deactivated_message)
     if user.is_email_unverified:
-        # Someone else may have set up the account. Revoke their credentials before SSO groups grant it roles, which
-        # no second approver reviews.
+        # Whoever had the invite link may have set the account's credentials. Revoke them now, because the group sync
+        # below grants roles without anyone's approval.
         reclaim_account(user)
     is_first_sign_in = not sociallogin.is_existing and not user.has_usable_password()
-    if is_first_sign_in:
+    if is_first_sign_in:  # for a user with exactly one invitation, signing in implies accepting it
         membership.accept_sole_invitation(user)
 
-    people = list_active_people(user)
+    people = list_active_people(user)  # one Person per organisation
     has_access = user.is_active and (people or membership.list_invitations(user))
     if not has_access:
         raise SignInRejectedError(deactivated_message)
@@ -251,7 +252,7 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc
     if not sociallogin.is_existing:
         _link_account(sociallogin, user, people)
     groups = oidc_claims.get_groups(claims, get_config().groups_claim)
-    with unrestricted():  # a signed-in user is limited to one tenant by RLS
+    with unrestricted():  # bypass row-level security, which limits a signed-in user to one organisation
         for person in people:
             directory_groups.sync_roles(person, groups=groups)
 
@@ -294,7 +295,8 @@ def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, cla
     redirected_at = float(sociallogin.state.get("begun_at", time.time()))
     provider_can_prompt = get_config().supports_reauthentication
     if auth_time is None or not provider_can_prompt:
-        # The provider only confirmed who the user is, which is enough to enrol a first MFA factor.
+        # This provider cannot prove a fresh sign-in, so the user needs a local MFA factor to reauthenticate.
+        # Allow them to enrol their first one for a short time, even if this attempt is rejected below.
         reauthentication.store_sso_identification(request)
     if not provider_can_prompt:
         return

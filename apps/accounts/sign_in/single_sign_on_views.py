@@ -39,6 +39,7 @@ def start_sign_in(request: HttpRequest) -> HttpResponse:
     """Redirect to the SSO provider. For a signed-in user, ask the provider to prompt again."""
     if not single_sign_on.is_configured():
         raise Http404
+    # allauth saves this for the callback, which checks the ID token's nonce and authentication time against it.
     login_state = {"nonce": secrets.token_urlsafe(32), "begun_at": time.time()}
     auth_params = {"nonce": login_state["nonce"]}
     process = AuthProcess.LOGIN
@@ -79,11 +80,12 @@ def handle_callback(request: HttpRequest) -> HttpResponse:
     if not succeeded:
         return response
 
+    # Store the provider's session ID in our session, so that a back-channel logout can find and end it.
     provider_login = backchannel_logout.describe_login(adapter)
     if request.user.is_authenticated:
         _bind_session(request, provider_login)
     elif pending_login := unstash_login(request, peek=True):
-        # The second factor is still pending, so the session is bound after that step.
+        # The user must still pass MFA, so `complete_login_stage` stores the ID afterwards.
         pending_login.state[LOGIN_STATE_KEY] = provider_login
         stash_login(request, pending_login)
     return response
@@ -143,13 +145,17 @@ def handle_backchannel_logout(request: HttpRequest) -> HttpResponse:
 
 
 def _store_authentication(request: HttpRequest, auth_time: float | None) -> None:
-    """Store the provider's authentication time. If it sends none or never prompts again, suggest a passkey."""
+    """Store in the session when the SSO provider authenticated the user.
+
+    If the provider cannot prove a fresh sign-in, suggest a passkey so that the user can reauthenticate locally.
+    """
     sso_config = single_sign_on.get_config()
     if auth_time is not None:
         reauthentication.store_sso_auth_time(request, auth_time)
     cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication
     if cannot_reauthenticate or single_sign_on.is_recently_linked(request.user):
-        reauthentication.store_sso_identification(request)  # opens the window for enrolling a first MFA factor
+        # These users, and those new to SSO, may briefly enrol a first MFA factor without reauthenticating.
+        reauthentication.store_sso_identification(request)
     if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
         messages.info(
             request,
@@ -166,6 +172,7 @@ class CallbackView(OAuth2CallbackView):
     def _get_state(
         self, request: HttpRequest, provider: object
     ) -> tuple[dict[str, object] | None, HttpResponse | None]:
+        """Pass the state saved at the start of sign-in to the adapter, which needs its nonce to verify the ID token."""
         state, response = super()._get_state(request, provider)
         self.adapter.login_state = state or {}
         return state, response

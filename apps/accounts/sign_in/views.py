@@ -52,10 +52,11 @@ class SignInView(LoginView):
     def get_context_data(self, **kwargs: object) -> dict[str, object]:
         """Add the SSO provider, and the setup command if no organisation exists yet."""
         context = super().get_context_data(**kwargs)
+        format_command = settings.CALLED  # the command's name depends on how the portal was installed
         return {
             **context,
             "sso_provider": settings.SINGLE_SIGN_ON,
-            "setup_command": "" if Organisation.objects.exists() else settings.CALLED("portal setup-link"),
+            "setup_command": "" if Organisation.objects.exists() else format_command("portal setup-link"),
             "next": get_next_url(self.request),
         }
 
@@ -69,6 +70,7 @@ login = SignInView.as_view()
 def reauthenticate(request: HttpRequest) -> HttpResponse:
     """Prompt for a password, code, passkey or SSO sign-in, then return to the original page."""
     methods = reauthentication.get_methods(request.user)
+    # A method is identified by the name of the form field that it submits. SSO has no form.
     form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
     forms = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
 
@@ -85,7 +87,8 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
         forms[submitted_method] = submitted_form
 
     if not methods.form_fields:
-        request.session[NEXT_URL_SESSION_KEY] = get_next_url(request)  # return here after first-factor setup
+        # A user with no password or MFA factor may have to enrol one first. Remember where to send them afterwards.
+        request.session[NEXT_URL_SESSION_KEY] = get_next_url(request)
     context = {
         "methods": methods,
         "forms": forms,
@@ -125,6 +128,6 @@ def sign_in_with_password(request: HttpRequest, email: str, password: str, next_
     """Sign in through the normal login form, so that it counts as recent authentication."""
     logout(request)
     form = LoginForm({"login": email, "password": password}, request=request)
-    if not form.is_valid():  # rate limited
+    if not form.is_valid():  # the caller has just set these credentials, so only the rate limit can reject them
         return redirect("account_login")
     return form.login(request, redirect_url=next_url)

@@ -33,6 +33,7 @@ class ApprovalRequestVote(rest_api.Body):
     confirm: str = ""
 
     def to_ballot(self, default_hash: str) -> Ballot:
+        """Convert the request body to a ballot. `default_hash` identifies the reviewed content if no hash was sent."""
         content_hash = self.plan_hash or default_hash
         return Ballot(
             self.decision,
@@ -66,6 +67,7 @@ def create_vote(request: HttpRequest, id: str, body: ApprovalRequestVote) -> Sta
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
+    # The hash ties a vote to the content that was reviewed. Only rollbacks require the client to send it.
     if body.plan_hash is None and approval_request.kind == "rollback.start":
         raise InvalidInputError("plan_hash: required. Provide the hash of the plan you reviewed.", field="plan_hash")
     ballot = body.to_ballot(default_hash=approval_request.content_hash)

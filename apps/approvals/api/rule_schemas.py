@@ -106,7 +106,7 @@ class RuleSerializer:
             impacts=rule.impacts,
             all_of=rule.required_approvers.get("all_of", []),
             any_of=rule.required_approvers.get("any_of", []),
-            needed=rule.required_approvers.get("needed", 1),
+            needed=rule.required_approvers.get("needed", 1),  # the number of approvals from `any_of`
             due_minutes=rule.due_minutes,
             expires_minutes=rule.expires_minutes,
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in rule.escalation_policy],
@@ -214,11 +214,12 @@ class EligibleApproversResponse(ResponseSchema):
     def from_preview(cls, preview: ApproverPreview) -> Self:
         decision = preview.policy_decision
         requirement = decision.required_approvers
+        extra_any_of_groups = requirement.get("also", [])
         return cls(
             all_of=requirement["all_of"],
             any_of=requirement["any_of"],
-            needed=requirement["needed"],
-            additional_groups=[EligibleApproverGroup(**group) for group in requirement.get("also", [])],
+            needed=requirement["needed"],  # the number of approvals from `any_of`
+            additional_groups=[EligibleApproverGroup(**group) for group in extra_any_of_groups],
             due_minutes=decision.due_minutes,
             expires_minutes=decision.expires_minutes,
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],

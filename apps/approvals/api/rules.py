@@ -111,7 +111,7 @@ def create_rule(request: Request, body: NewRule) -> Status[RuleResponse | rest_a
     rule = rule_lifecycle.create_rule(
         request.organisation, by=rest_api.require_person(request), rule_input=body.to_rule_input()
     )
-    if rule is None:
+    if rule is None:  # the rule is not created until another user approves it
         pending_changes = rest_api.PendingChangeSummary.list_for(request.organisation)
         return Status(202, rest_api.PendingChangesResponse(waits_for=pending_changes))
     return Status(201, _build_serializer(request).serialize(rule))
@@ -154,6 +154,7 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     environment = _resolve_environment(request, query.service or "", query.environment or "")
     impacts = [query.impact] if query.impact else []
+    # `parse_query` calls the playbook "procedure" and takes a list of impacts.
     params = {**query.model_dump(), "procedure": query.playbook, "impacts": impacts}
     preview_query = approver_preview.parse_query(request.organisation, params, environment)
     preview = approver_preview.build_preview(request.organisation, preview_query)
@@ -166,6 +167,7 @@ def _build_serializer(request: Request) -> RuleSerializer:
 
 
 def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> EnvironmentLike | None:
+    """Look up an environment by its current or former service slug and name. Return None if neither is given."""
     if not service_slug and not environment_name:
         return None
     environments = EnvironmentModel.objects.select_related("service")

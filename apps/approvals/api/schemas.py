@@ -116,10 +116,12 @@ class ApprovalStatus(ResponseSchema):
 
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest) -> Self:
+        # A slot is one required vote, which any one of its roles may cast.
         slots = list(approval_request.slots.all())
-        slot_labels = ["|".join(slot.roles) or "anybody" for slot in slots]  # any one of a slot's roles may fill it
+        slot_labels = ["|".join(slot.roles) or "anybody" for slot in slots]
         slot_counts = Counter(slot_labels)
         backup_start_times = [slot.substitutes_from for slot in slots if slot.substitutes_from]
+        # `vote_source` is the request itself, or the earlier request that pre-approved it.
         votes = approval_request.vote_source.votes.select_related("person")
         acknowledgements = approval_request.pending_acknowledgements.select_related("person")
         return cls(
@@ -128,7 +130,7 @@ class ApprovalStatus(ResponseSchema):
             given=[ApprovalVote.from_model(vote) for vote in votes],
             due_at=approval_request.due_at,
             expires_at=approval_request.expires_at,
-            reason=approval_request.rule.get("because", ""),
+            reason=approval_request.rule.get("because", ""),  # why these approvers are required
             break_glass=approval_request.break_glass_id is not None,
             pre_approved=approval_request.pre_approval_id is not None,
             needs_confirmation=approval_request.needs_confirmation,
@@ -170,11 +172,11 @@ class ApprovalRequestResponse(ApprovalStatus):
             title=approval_request.decision_title,
             state=cast(RequestState, approval_request.state),
             content_hash=approval_request.content_hash,
-            plan_hash=approval_request.decision_hash,
+            plan_hash=approval_request.decision_hash,  # differs from `content_hash` if requests are approved jointly
             requester=approval_request.requester.email,
             losses=approval_request.losses,
             risks=approval_request.risks,
-            confirm=approval_request.confirm,
+            confirm=approval_request.confirm,  # the text that an approver must type, if any
             requested_at=approval_request.requested_at,
             facts=[ApprovalFact.model_validate(fact) for fact in get_facts(approval_request)],
             html_url=settings.BASE_URL + approval_request.url,
