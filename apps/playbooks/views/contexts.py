@@ -112,7 +112,7 @@ def build_revision_context(
         "is_live": playbook.published_id == revision.pk,
         "is_latest_draft": is_draft and revision == library.find_latest_draft(playbook),
         "needs_review": is_draft and needs_review(revision.content, playbook, by=person),
-        "weakening": describe_weakening(revision, playbook) if is_draft else "",
+        "weakening": describe_weakening(revision, playbook) if is_draft else "",  # of the approval requirements
         "unsaved_tabs": publishing.list_unsaved_tabs(revision, person) if is_draft else [],
         **publishing.build_review_context(revision),
         **_build_definition_context(playbook, revision),
@@ -139,17 +139,18 @@ def _build_changes_context(revision: Revision) -> dict[str, object]:
 def build_editor_context(
     playbook: Playbook | None, form: DraftForm, person: Person, error: ApplicationError | None
 ) -> dict[str, object]:
-    """Return the context of the YAML editor, including the preview."""
+    """Return the context of the YAML editor, including the preview. `playbook` is None when creating a new one."""
     if playbook:
         preview_url = reverse("playbooks:preview", args=[playbook.slug])
         save_url = reverse("playbooks:draft", args=[playbook.slug])
-        draft_number = form["number"].value()
-        draft = library.find_latest_draft(playbook) if draft_number else None
+        opened_revision_number = form["number"].value()  # empty if the playbook had no revision
+        draft = library.find_latest_draft(playbook) if opened_revision_number else None
     else:
         preview_url = reverse("playbooks:preview_new")
         save_url = reverse("playbooks:create")
         draft = None
     form.fields["content"].widget.attrs |= LIVE_PREVIEW_ATTRS | {"hx-post": preview_url}
+    conflicting_changes = error.extra.get("difference", ()) if error else ()  # set after an edit conflict
     return {
         "playbook": playbook,
         "sections": SECTIONS,
@@ -157,8 +158,8 @@ def build_editor_context(
         "form": form,
         "draft": draft,
         "save_error": error,
-        "autosave_url": preview_url,
-        "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
+        "autosave_url": preview_url,  # the preview view also autosaves
+        "conflicting_changes": presenters.build_change_rows(conflicting_changes),
         "action": save_url,
         **build_preview_context(playbook, form.text, person, form, error),
     }
@@ -196,9 +197,9 @@ def build_preview_context(
     form: BaseForm | None = None,
     error: ApplicationError | None = None,
 ) -> dict[str, object]:
-    """Return the context of the live preview: findings, steps and the diff to the published revision.
+    """Return the live preview of the YAML in `content`: lint findings, steps and the diff to the published revision.
 
-    The errors of `form` and the save `error` are listed too, because rejected input is not part of `content`.
+    `form` and `error` (from a failed save) supply the problems with input that was rejected before reaching `content`.
     """
     draft = library.find_latest_draft(playbook) if playbook else None
     review_context = publishing.build_review_context(draft)
@@ -210,7 +211,7 @@ def build_preview_context(
     editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
     findings = presenters.build_finding_rows(preview, editor_url)
     valid_content = content if preview.definition else None
-    save_error = None if preview.blocker_count else error  # blocking findings are listed instead
+    save_error = None if preview.blocker_count else error  # with parse or lint errors, show only those
 
     definition = preview.definition
     if definition is None and playbook:
@@ -220,7 +221,8 @@ def build_preview_context(
     if definition:
         steps = presenters.build_step_rows(definition, get_role_names(person.organisation_id), catalogue)
     for step in steps:
-        finding_states = (finding.state for finding in findings if finding.step == step.position)  # errors first
+        # Mark each step with its worst finding, which is the first because errors are listed before warnings.
+        finding_states = (finding.state for finding in findings if finding.step == step.position)
         step.finding_state = next(finding_states, "")
 
     return {
@@ -242,7 +244,10 @@ def build_preview_context(
 def _build_message_context(
     definition: Definition | None, preview: drafts.Preview, person: Person, form: BaseForm | None
 ) -> dict[str, object]:
-    """Return the placeholders and the messages to preview."""
+    """Return the template placeholders and the message previews for the open editor: section, step or YAML.
+
+    While the input is invalid, `preview.definition` is None and `definition` is the last saved one.
+    """
     context: dict[str, object] = {"placeholders": list_placeholders(definition)}
     if definition is None:
         return context
@@ -252,14 +257,17 @@ def _build_message_context(
             context["message_definition"] = message_previews.apply_entered_cadence(form, definition)
     elif isinstance(form, StepForm):
         context["message_previews"] = message_previews.list_step_previews(form, person.organisation, definition)
-    elif preview.definition:
+    elif preview.definition:  # the YAML editor previews all messages, but only while its text is valid
         context["message_definition"] = definition
         context["message_templates"] = definition.messages
     return context
 
 
 def _needs_review(playbook: Playbook | None, valid_content: str | None, person: Person) -> bool:
-    """Return True if publishing needs a review. While the input is invalid, the saved content decides."""
+    """Return True if publishing needs a review.
+
+    `valid_content` is the editor's YAML, or None if that does not parse, in which case the saved YAML is checked.
+    """
     if playbook is not None:
         return needs_review(valid_content or drafts.get_editor_content(playbook).text, playbook, by=person)
     if valid_content is None:
@@ -269,7 +277,7 @@ def _needs_review(playbook: Playbook | None, valid_content: str | None, person: 
 
 
 def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) -> list[FindingRow]:
-    """Return the form's errors and the save error."""
+    """Return the form's errors and the save error as findings in the blocking ("stop") state."""
     rows = []
     if form:
         rows += [FindingRow("stop", str(message), str(field.label)) for field in form for message in field.errors]

@@ -41,7 +41,8 @@ class ConversionForm(forms.Form):
 
     def __init__(self, data: QueryDict, step_count: int) -> None:
         super().__init__(data)
-        self.accepted_keys = data.getlist("confirm")  # the replacements whose risk the author has accepted
+        self.accepted_keys = data.getlist("confirm")  # the automated actions whose risk the author has accepted
+        # The positions of adjacent manual steps that the action replaces too.
         self.fields["absorb"] = forms.TypedMultipleChoiceField(
             required=False, coerce=int, choices=[(position, position) for position in range(1, step_count + 1)]
         )
@@ -63,7 +64,7 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
             return _convert(request, playbook, position, form)
         except InvalidInputError as error:
             return _render_picker(request, playbook, content, position, form, error, status=422)
-    except ApplicationError as error:
+    except ApplicationError as error:  # rendering the picker can fail too, for example if the step is not manual
         return redirect_with_error(request, slug, error)
 
 
@@ -85,7 +86,10 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
 
 
 def add_conversion_context(context: dict[str, Any], request: Request, playbook: Playbook, content: str) -> None:
-    """Add to the step editor's context the actions that can replace each manual step, and any conversion to undo."""
+    """Add the actions that can automate each manual step to the step editor's context.
+
+    If the open step came from the user's latest manual-to-automated conversion, also add what is needed to undo it.
+    """
     steps = parse(content).steps
     for row, step in zip(context["steps"], steps, strict=False):  # there are no rows while the form's input is invalid
         surroundings = conversion_choices.get_surroundings(steps, row.position)
@@ -97,15 +101,16 @@ def add_conversion_context(context: dict[str, Any], request: Request, playbook: 
 
 
 def _convert(request: Request, playbook: Playbook, position: int, form: ConversionForm) -> HttpResponse:
+    """Replace a manual step with the selected action, and store the conversion in the session for undo."""
     converted = conversion.convert(
         playbook,
         position,
         form.cleaned_data["action"],
         by=request.person,
         expected_digest=form.cleaned_data["digest"],
-        absorb=form.cleaned_data["absorb"],
+        absorb=form.cleaned_data["absorb"],  # positions of adjacent manual steps to replace too
         name=form.cleaned_data["name"],
-        accepted_keys=form.accepted_keys,
+        accepted_keys=form.accepted_keys,  # the actions whose risk the author has accepted
     )
     request.session[SESSION_KEY] = {"draft": _get_draft_id(playbook), "conversion": asdict(converted)}
     return redirect("playbooks:step", playbook.slug, converted.action_position)
@@ -138,23 +143,25 @@ def _render_picker(
     error: ApplicationError | None = None,
     status: int = 200,
 ) -> HttpResponse:
+    """Render the page for choosing the automated action that replaces the manual step at `position`."""
     definition = parse(content)
     steps = definition.steps
     step = conversion.get_manual_step(steps, position)
-    surroundings = conversion_choices.get_surroundings(steps, position)
-    groups = conversion_choices.list_groups(step, list_connections(playbook.organisation_id), surroundings)
+    nearby_steps = conversion_choices.get_surroundings(steps, position)
+    action_groups = conversion_choices.list_groups(step, list_connections(playbook.organisation_id), nearby_steps)
     step_rows = presenters.build_step_rows(definition, get_role_names(playbook.organisation_id))
-    shown_positions = {position, *conversion.list_absorbable(steps, position)}
+    # The action can also replace ("absorb") adjacent manual steps.
+    replaceable_positions = {position, *conversion.list_absorbable(steps, position)}
     context = {
         "playbook": playbook,
         "form": form,
         "error": error,
         "position": position,
         "steps_digest": compute_steps_digest(content),
-        "groups": groups,
+        "groups": action_groups,
         "selected_key": form["action"].value(),
-        "accepted_keys": form.accepted_keys if request.method == "POST" else [],
-        "replaced_steps": [row for row in step_rows if row.position in shown_positions],
+        "accepted_keys": form.accepted_keys if request.method == "POST" else [],  # a link cannot accept a risk
+        "replaced_steps": [row for row in step_rows if row.position in replaceable_positions],
         "absorbed": form["absorb"].value() or [],
     }
     return render(request, "playbooks/convert_step.html", context, status=status)

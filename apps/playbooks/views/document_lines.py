@@ -47,28 +47,35 @@ class LineRow:
 def build_line_rows(
     document: Document, outline: Outline | None, drafts: Sequence[DraftRow], outcome: str, changed_line: int | None
 ) -> list[LineRow]:
-    """Return the rows of the stored report, optionally only those with one outcome. Secrets are redacted."""
-    lines = outline.source.lines if outline else redact_secrets(decode_source(bytes(document.original)).lines)
-    block_lines = document_import.list_block_lines(outline) if outline else set()
+    """Report what the importer did with each line of the document, with secrets redacted.
+
+    A non-empty `outcome` filters the rows. The Markdown block that starts at `changed_line` is being corrected by the
+    author, so its row gets the `choices` for reclassifying it.
+    """
+    if outline:
+        source_lines = outline.source.lines
+    else:
+        source_lines = redact_secrets(decode_source(bytes(document.original)).lines)
+    block_start_lines = document_import.list_block_lines(outline) if outline else set()
     revisions = {draft.revision.playbook.slug: draft.revision for draft in drafts}
     rows: list[LineRow] = []
     # Each entry reports one source line. Consecutive lines with the same outcome are merged into one row.
     for entry in document.import_report["lines"]:
-        line = entry["line"]
+        line_number = entry["line"]
         row = LineRow(
-            line=line,
+            line=line_number,
             outcome=entry["became"],
             text=entry["text"],
             revision=revisions.get(entry["draft"]),
-            starts_block=line in block_lines,
+            starts_block=line_number in block_start_lines,
         )
         if not rows or not _continues(rows[-1], row):
             rows.append(row)
-        source_text = lines[line - 1]
-        rows[-1].lines.append((line, source_text))
-        is_being_changed = row.starts_block and line == changed_line
+        source_text = source_lines[line_number - 1]
+        rows[-1].lines.append((line_number, source_text))
+        is_being_changed = row.starts_block and line_number == changed_line
         if outline and is_being_changed:
-            is_heading = any(section.line == line for section in outline.root.walk())
+            is_heading = any(section.line == line_number for section in outline.root.walk())
             row.choices = (*HEADING_CHOICES, *CATEGORY_CHOICES) if is_heading else CATEGORY_CHOICES
     if not outcome:
         return rows

@@ -66,19 +66,27 @@ class OutlineNode:
 
 
 def build_outline_context(document: Document, outline: Outline, focus_line: int | None) -> dict[str, object]:
-    """Return the tree, and its nodes in document order. The section at `focus_line` is shown with a role dropdown."""
-    chosen_lines = document_import.load_choices(document).roles
-    nodes = {section: OutlineNode(section, section.line in chosen_lines) for section in outline.root.walk()}
+    """Return an imported document's sections, both as a tree and as a flat list in document order.
+
+    Each section has a role, such as steps or background, which the author can override with a dropdown.
+    """
+    overridden_lines = document_import.load_choices(document).roles
+    nodes = {
+        section: OutlineNode(section, is_chosen=section.line in overridden_lines) for section in outline.root.walk()
+    }
     _add_text(list(nodes.values()), outline)
     for section, node in reversed(nodes.items()):  # children first, so that expansion propagates upwards
         node.children = [nodes[child] for child in section.sections]
         has_notable_child = any(_should_reveal(child, section, focus_line) for child in node.children)
         node.is_expanded = section.is_document or has_notable_child
+
+    # The number of dropdowns is capped, so give them to the sections nearest to `focus_line`.
     nearest_first = sorted(nodes, key=lambda section: _rank(section, focus_line))
     for section in nearest_first[:MAX_ROLE_SELECTS]:
         nodes[section].has_select = True
 
     root, *descendants = nodes.values()
+    # Hide a root that merely wraps one section, with no text or role override of its own.
     is_root_shown = bool(outline.root.blocks) or len(root.children) > 1 or root.is_chosen
     return {
         "tree": [root] if is_root_shown else root.children,
@@ -91,8 +99,9 @@ def _should_reveal(node: OutlineNode, parent: Section, focus_line: int | None) -
     """Return True if the parent section must be expanded so that the author sees this node."""
     if node.is_expanded or node.section.line == focus_line:
         return True
-    if node.question_id or node.is_chosen:
+    if node.question_id or node.is_chosen:  # it has an open question, or the author set its role by hand
         return True
+    # Steps are worth revealing only if their role is neither the parent's nor the generic one.
     has_distinct_role = node.section.role not in (parent.role, Role.STEPS)
     return node.has_steps and has_distinct_role
 

@@ -43,31 +43,34 @@ class PageState:
 
     @classmethod
     def from_query(cls, query: QueryDict, default_tab: Tab = Tab.OUTLINE) -> PageState:
-        """Read the query string, ignoring invalid values."""
+        """Read the query string, ignoring invalid values. `show` and `draft` each imply the tab that they filter."""
         if "show" in query:
             default_tab = Tab.LINES
         elif "draft" in query:
             default_tab = Tab.PLAYBOOKS
         tab = query.get("tab", "")
-        show = query.get("show", "")
-        change = query.get("change", "")
+        outcome_filter = query.get("show", "")
+        edited_line = query.get("change", "")
         return cls(
             tab=Tab(tab) if tab in set(Tab) else default_tab,
             draft=query.get("draft", ""),
-            show=show if show in set(LineOutcome) else "",
-            change=int(change) if re.fullmatch(r"[0-9]{1,5}", change) else None,
+            show=outcome_filter if outcome_filter in set(LineOutcome) else "",
+            change=int(edited_line) if re.fullmatch(r"[0-9]{1,5}", edited_line) else None,
         )
 
     @property
     def query(self) -> str:
-        """The query string of the page to show after a choice."""
-        change = self.change if self.tab is Tab.OUTLINE else None
-        values = {"tab": self.tab.value, "draft": self.draft, "show": self.show, "change": change}
+        """The query string that returns to this page after an edit. Only the Outline tab stays on the edited line."""
+        edited_line = self.change if self.tab is Tab.OUTLINE else None
+        values = {"tab": self.tab.value, "draft": self.draft, "show": self.show, "change": edited_line}
         return urlencode({name: value for name, value in values.items() if value})
 
 
 def build_page_context(document: Document, person: Person, state: PageState) -> dict[str, object]:
-    """Return the context of the header and of the current tab. A document without an outline has only a line report."""
+    """Return the context of an imported document's page: the header and the current tab.
+
+    Without an outline (the parsed section tree), only the Lines tab is available. It reports each line's outcome.
+    """
     outline = document_import.get_outline(document)
     questions = document_import.list_questions(document, outline, person) if outline else []
     draft_rows = list_draft_rows(document, outline)
@@ -78,7 +81,7 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
         "has_outline": outline is not None,
         "tab": state.tab if outline else Tab.LINES,
         "state": state,
-        "may_choose": may_edit and outline is not None,
+        "may_choose": may_edit and outline is not None,  # may correct the import and answer its questions
         "may_edit": may_edit,
         "draft_rows": draft_rows,
         "is_outdated": outline is not None and any(row.is_outdated for row in draft_rows),
@@ -88,13 +91,14 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
     }
 
     if outline is None or state.tab is Tab.LINES:
-        return context | {"rows": build_line_rows(document, outline, draft_rows, state.show, state.change)}
+        rows = build_line_rows(document, outline, draft_rows, outcome=state.show, changed_line=state.change)
+        return context | {"rows": rows}
     if state.tab is Tab.OUTLINE:
         context |= _build_questions_context(questions, outline)
-        return context | build_outline_context(document, outline, state.change)
+        return context | build_outline_context(document, outline, focus_line=state.change)
 
-    # The Playbooks tab shows one draft and only the questions that concern it.
-    selected = select_draft_row(draft_rows, state.draft)
+    # The Playbooks tab shows one draft with its own questions. The question about the service applies to every draft.
+    selected = select_draft_row(draft_rows, slug=state.draft)
     selected_slug = ""
     draft_questions = []
     if selected:
@@ -111,10 +115,10 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
 
 
 def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, object]:
-    """Return the questions to show. If there are too many, open ones take the place of answered ones."""
+    """Return the importer's questions, in their original order. Over the limit, answered ones are cut first."""
     open_first = sorted(questions, key=lambda question: question.answer is not None)
     shown_ids = {question.id for question in open_first[:MAX_SHOWN_QUESTIONS]}
-    shown_ids.add(QuestionKind.SERVICE.value)  # the question about the service is always shown
+    shown_ids.add(QuestionKind.SERVICE.value)  # the ID of the question about the service, which is always shown
     shown_questions = [question for question in questions if question.id in shown_ids]
 
     section_lines = [section.line for section in outline.root.walk()]
@@ -123,7 +127,8 @@ def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outli
         enclosing_section_index = bisect_right(section_lines, question.line) - 1
         row = {
             "question": question,
-            "options": question.options.items(),  # in a template, a service with the slug "items" would shadow this
+            # Call items() here: in a template, `options.items` would first look up an option with the key "items".
+            "options": question.options.items(),
             "answer_label": _get_answer_label(question),
             "section_line": section_lines[enclosing_section_index],
         }
@@ -133,12 +138,16 @@ def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outli
         "question_rows": rows,
         "hidden_question_count": len(questions) - len(shown_questions),
         "unanswered_count": sum(question.answer is None for question in questions),
-        "default_answers": " ".join(default_answers),
+        "default_answers": " ".join(default_answers),  # submitted by the "Confirm these answers" button
     }
 
 
 def _get_answer_label(question: ImportQuestion) -> str:
-    """Return the label of the answer that applies, which may be a role from the outline or a hidden service."""
+    """Return the label of the question's answer, or of its default if it is unanswered.
+
+    The answer may be missing from the options: a service that the viewer cannot see, or a section role that the author
+    set directly in the outline.
+    """
     answer = question.answer or question.default
     if question.kind is QuestionKind.SERVICE:
         return question.options.get(answer, "Another service")

@@ -99,7 +99,7 @@ class StepRow:
 
 
 def list_draft_rows(document: Document, outline: Outline | None) -> list[DraftRow]:
-    """Return the remaining revisions of a document, in document order."""
+    """Return the drafts imported from the document, in document order, each with its number of unanswered questions."""
     questions = outline.questions if outline else ()
     open_counts: Counter[int | None] = Counter()
     for question in questions:
@@ -125,11 +125,11 @@ def select_draft_row(rows: Sequence[DraftRow], slug: str) -> DraftRow | None:
 def build_playbooks_context(
     document: Document, outline: Outline, rows: Sequence[DraftRow], selected: DraftRow | None
 ) -> dict[str, object]:
-    """Return the selected draft's steps. If the document no longer describes them, they are those of the revision."""
+    """Return the context of the Playbooks tab, which shows the steps of one draft imported from the document."""
     context: dict[str, object] = {"selected": selected, "discarded_drafts": outline.discarded_drafts}
     if selected is None:
         return context
-    if selected.draft is None:
+    if selected.draft is None:  # the saved revision no longer matches the document, so show its own steps
         return context | {"stored_steps": presenters.build_step_rows(selected.definition)}
     connections = list_connections(document.organisation_id)
     step_rows = list(_iter_step_rows(selected, outline, connections))
@@ -138,67 +138,73 @@ def build_playbooks_context(
     return context | {
         "step_rows": step_rows,
         "automatable_row": automatable_row,
-        "other_keys": " ".join(other_keys),
-        "console_offers": REQUESTABLE_OFFERS.values(),
+        "other_keys": " ".join(other_keys),  # the drafts that "Keep only this playbook" discards
+        "console_offers": REQUESTABLE_OFFERS.values(),  # actions that the author can pick to replace a step
     }
 
 
 def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -> Iterator[StepRow]:
-    """Yield a row for each step of the draft, with its offers: the actions that can automate it."""
+    """Yield a row for each step of an imported draft, with its offers: the actions that can automate it.
+
+    One step of the source document can become several playbook steps, which are the row's `parts`.
+    """
     assert row.draft is not None
     other_drafts = [draft for draft in outline.drafts if draft is not row.draft]
-    shared_lines = {step.line for draft in other_drafts for step in draft.steps}
+    lines_in_other_drafts = {step.line for draft in other_drafts for step in draft.steps}
     has_rollback_offer = row.is_rollback_automated or row.automatable_step is not None
     position = 1
     for step in row.draft.steps:
-        playbook_steps = step.build_fields(BlankConverter({}))
+        playbook_steps = step.build_fields(BlankConverter())  # turns blanks such as <commit> into placeholders
         parts = [_build_part_row(number, fields) for number, fields in enumerate(playbook_steps, start=position)]
         accepted = step.accepted_offer
         pending_offers = () if accepted else step.offers
 
         # If no command in the draft rolls back, offer the rollback action for a step that describes one in prose.
-        console_offer = None
-        is_prose = not accepted and not step.script.matches
+        prose_rollback_offer = None
+        is_prose = not accepted and not step.script.matches  # no shell command was recognised
         if not has_rollback_offer and is_prose and _reads_as_release_rollback(step):
-            console_offer = _build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections)
+            prose_rollback_offer = _build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections)
 
         yield StepRow(
             step=step,
             position=position,
             parts=parts,
-            is_shared=step.line in shared_lines,
+            is_shared=step.line in lines_in_other_drafts,
             accepted=_build_offer_row(accepted, connections) if accepted else None,
             offers=[_build_offer_row(offer, connections) for offer in pending_offers],
-            console_offer=console_offer,
+            console_offer=prose_rollback_offer,
         )
         position += len(parts)
 
 
 def _build_part_row(position: int, fields: Mapping[str, object]) -> PartRow:
+    """Build a display row from a playbook step's YAML fields. A manual step has its instructions under "human"."""
     name = str(fields["name"])
     instructions = presenters.format_template(str(fields.get("human", "")))
+    only_repeats_name = instructions.rstrip(".") == name
     return PartRow(
         position=position,
         name=name,
         is_manual="human" in fields,
-        instructions="" if instructions.rstrip(".") == name else instructions,
+        instructions="" if only_repeats_name else instructions,
         is_destructive=fields.get("risk") == "destructive",
     )
 
 
 def _reads_as_release_rollback(step: DraftStep) -> bool:
     """Return True if the step appears to roll back a release, as opposed to data."""
-    if step.assessment.restores:
+    if step.assessment.restores:  # a database restore
         return False
-    if step.effects:
+    if step.effects:  # what the step's commands roll back
         return Effect.DATA not in step.effects
     return step.has_rollback_name
 
 
 def _build_offer_row(offer: Offer, connections: Connections) -> OfferRow:
-    role, _, _ = offer.key.partition(".")
+    """Pair an offer (an action that can automate a manual step) with the provider that must be connected first."""
+    role, _, _ = offer.key.partition(".")  # for example, "hosting.rollback"
     providers = {action.provider for action in get_installed_catalogue().get_actions(offer.key)}
-    if role == "hosting" and offer.provider:  # every host can roll back, but the command names one of them
+    if role == "hosting" and offer.provider:  # the step's shell command is for one host, so only that host counts
         providers = {offer.provider}
     is_connected = any((role, provider) in connections for provider in providers)
     if is_connected or not providers:

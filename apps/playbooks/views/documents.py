@@ -83,7 +83,7 @@ def download_original(request: Request, id: UUID) -> HttpResponse:
 
 
 def _apply_form(request: Request, id: UUID, form: ChoicesForm | CorrectionForm, state: PageState) -> HttpResponse:
-    """Apply the choices, then show the page that they were made on, with the reason if they were rejected."""
+    """Apply the author's corrections to an imported document, then show the same page again, with any error."""
     permissions.may_edit(request.person).raise_if_denied()
     document = get_or_404(Document, request, pk=id)
     try:
@@ -99,6 +99,7 @@ def _apply_form(request: Request, id: UUID, form: ChoicesForm | CorrectionForm, 
         return _render_document(request, document, state)
 
     page_url = reverse("playbooks:document", args=[id])
+    # Scroll to the first reclassified line, or else to the first section whose role changed.
     anchors = [f"#line-{line}" for line in changes.corrections]
     anchors += [f"#outline-{line}" for line in changes.roles]
     first_change_anchor = anchors[0] if anchors else ""

@@ -16,21 +16,22 @@ from apps.playbooks.matrix_overview import build_lines, get_conflicts_by_row, ge
 
 @require_GET
 def decision_matrix(request: Request) -> HttpResponse:
-    """Show the matrix grouped by severity, strictest first."""
+    """Show the decision rules of all published playbooks, grouped by incident severity, most severe first."""
     permissions.may_read(request.person).raise_if_denied()
     rows = get_decision_matrix(request.organisation.pk)
     conflicts = get_conflicts_by_row(rows)
     page = search_list(request, rows, get_text=get_search_text, singular="row", plural="rows", key=lambda row: row.pk)
-    lines = page.with_rows(build_lines(request.organisation, page.rows, conflicts))
+    # An entry is a matrix row with its required approvers and the rows that it conflicts with.
+    entries = page.with_rows(build_lines(request.organisation, page.rows, conflicts))
     groups = []
     for severity in (*SEVERITIES, ""):  # rows without a severity come last
-        severity_lines = [line for line in lines if line.row.rule.severity == severity]
-        if severity_lines:
-            groups.append((severity, severity_lines))
+        severity_entries = [entry for entry in entries if entry.row.rule.severity == severity]
+        if severity_entries:
+            groups.append((severity, severity_entries))
     context = {
         "groups": groups,
         "has_conflicts": bool(conflicts),
-        "entries": lines,
+        "entries": entries,
         "may_edit": permissions.may_edit(request.person),
     }
     return render(request, "playbooks/matrix.html", context)

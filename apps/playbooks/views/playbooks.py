@@ -48,9 +48,9 @@ def playbook_detail(request: Request, slug: str) -> HttpResponse:
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
     draft = library.find_latest_draft(playbook)
     context = contexts.build_detail_context(playbook, draft, request.person)
-    source = sources.find_source(playbook)
+    git_source = sources.find_source(playbook)
     latest = draft or playbook.published
-    is_ahead_of_source = bool(source and latest and sources.has_portal_changes(source, latest))
+    is_ahead_of_source = bool(git_source and latest and sources.has_portal_changes(git_source, latest))
     return render(request, "playbooks/playbook.html", {**context, "is_ahead_of_source": is_ahead_of_source})
 
 
@@ -176,6 +176,7 @@ def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpRe
         _discard_yaml_autosaves(request, playbook)
         return redirect_to_dry_run(request, playbook.slug)
     if operation == Operation.PUBLISH and _describe_outcome(revision) == SAVED_AS_DRAFT:
+        # Publishing still needs a comment or justifications for lint warnings, so ask for them.
         return _continue_to_publication(request, revision, comment)
     return redirect_after_save(request, revision)
 

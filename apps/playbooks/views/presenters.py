@@ -77,7 +77,10 @@ class FindingRow:
 def build_step_rows(
     definition: Definition, role_names: Mapping[str, str] | None = None, catalogue: Catalogue | None = None
 ) -> list[StepRow]:
-    """Return a row for each step. With the organisation's `catalogue`, hosting steps reflect its own providers."""
+    """Return a display row for each step.
+
+    `catalogue` lists the providers' actions. Pass the organisation's own to describe only the hosts that it uses.
+    """
     catalogue = catalogue or get_installed_catalogue()
     hosts = catalogue.get_hosts(definition)
     return [
@@ -89,12 +92,13 @@ def build_step_rows(
 def _build_step_row(
     position: int, step: Step, catalogue: Catalogue, hosts: Collection[str], role_names: Mapping[str, str]
 ) -> StepRow:
+    # After it first passes, a check must keep passing for `holds_minutes`.
     hold_seconds = step.check.holds_minutes * 60 if isinstance(step, CheckStep) else 0
     timeout_seconds = get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds
 
-    templates = _get_step_details(step)
-    templates += [("Data loss", loss.text) for loss in step.losses]
-    details = [(label, format_template(text)) for label, text in templates if text]
+    raw_details = _get_step_details(step)  # (label, text) pairs, whose text can contain placeholders
+    raw_details += [("Data loss", loss.text) for loss in step.losses]
+    details = [(label, format_template(text)) for label, text in raw_details if text]
     details += [("Only if", condition.describe()) for condition in step.only_if]
     details += _get_approval_details(step, role_names)
     return StepRow(
@@ -129,11 +133,13 @@ def _describe_step(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> 
 
 
 def _describe_action(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> str:
+    """Return "<providers>: <action title>", or the raw action name (`step.use`) if no provider implements it."""
     provider_actions = catalogue.get_actions_on(step.use, hosts)
     if not provider_actions:
         return step.use
+    # Providers' versions of an action can take different parameters, so prefer those that accept the step's.
     compatible = [provider_action for provider_action in provider_actions if _accepts_parameters(provider_action, step)]
-    candidates = compatible or provider_actions  # same-named actions may differ between providers
+    candidates = compatible or provider_actions
     provider_names = " or ".join(dict.fromkeys(provider_action.name for provider_action in candidates))
     return f"{provider_names}: {candidates[0].action.title}"
 
@@ -145,8 +151,10 @@ def _describe_provider_check(check: Check, catalogue: Catalogue) -> str:
 
 
 def _get_step_details(step: Step) -> list[tuple[str, str]]:
+    """Return the step's settings as (label, text) pairs."""
     if isinstance(step, CheckStep):
-        return [("Check" if step.check.use else "URL", describe_check(step.check))]
+        is_provider_check = bool(step.check.use)
+        return [("Check" if is_provider_check else "URL", describe_check(step.check))]
     if isinstance(step, HumanStep):
         return [("Changes", step.changes), ("Expected result", step.expect)]
     parameters = serialize_step(step).get("with", {})
@@ -168,7 +176,7 @@ def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tup
 
 
 def describe_check(check: Check) -> str:
-    """Describe a check's target and expected result."""
+    """Describe the target and expected result of a provider's check (named by `check.use`) or of an HTTP check."""
     if check.use:
         parameters = []
         for name, value in check.parameters.items():

@@ -46,6 +46,7 @@ def list_unsaved_tabs(draft: Revision, person: Person) -> list[dict[str, str]]:
         return []
     slug = draft.playbook.slug
     tabs = []
+    # Autosaves are keyed by editor page: "steps/<content hash>", "parts/<section slug>", or "text" for the YAML.
     steps = read_document(draft.content)["steps"]
     for position, step in enumerate(steps, start=1):
         if f"steps/{sections.hash_value(step)}" in unsaved_pages:

@@ -29,11 +29,11 @@ def revision_detail(request: Request, slug: str, number: int) -> HttpResponse:
     revision = _get_revision(request, slug, number)
     form = _build_publication_form(revision)
     comment = request.GET.get("comment") or revision.comment
-    # The comment doubles as the default justification for lint warnings, so only generate one if none are open.
-    may_generate_comment = revision.state == "draft" and not comment
-    if may_generate_comment and not form.open_findings:
+    # The comment also justifies any lint warning without its own reason, which generated text must not do.
+    needs_comment = revision.state == "draft" and not comment
+    if needs_comment and not form.open_findings:
         comment = publishing.suggest_change_description(revision)
-    form.initial = {"edits": revision.edits, "comment": comment}
+    form.initial = {"edits": revision.edits, "comment": comment}  # `edits` is the optimistic locking counter
     return _render_revision(request, revision, form)
 
 
@@ -47,15 +47,16 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
         return _render_revision(request, revision, form, status=422)
     publish_kwargs = {
         "comment": form.cleaned_data["comment"],
-        "edits": form.cleaned_data["edits"],
+        "edits": form.cleaned_data["edits"],  # the draft's edit count when the form was loaded
         "justifications": form.get_reasons(),
     }
     try:
         published = lifecycle.publish(revision, by=request.person, **publish_kwargs)
     except ApplicationError as error:
-        if error.status in (403, 404) or error.code in ("already_published", "already_asked"):
+        is_published_or_in_review = error.code in ("already_published", "already_asked")
+        if error.status in (403, 404) or is_published_or_in_review:
             raise
-        # The response shows the current draft, so submitting it again publishes what the user saw.
+        # The error page shows the current draft, so update the edit count to let a resubmission publish it.
         form = _build_publication_form(revision, {**request.POST.dict(), "edits": revision.edits})
         return _render_revision(request, revision, form, error, status=error.status)
     return redirect_with_outcome(request, published)
@@ -70,7 +71,10 @@ def _get_revision(request: Request, slug: str, number: int) -> Revision:
 
 def _build_publication_form(revision: Revision, data: Mapping[str, object] | None = None) -> PublicationForm:
     """Return the publication form. Only a draft is linted, so a published revision needs no justifications."""
-    lint_report = publication.lint_revision(revision) if revision.state == "draft" else LintReport((), 0)
+    if revision.state == "draft":
+        lint_report = publication.lint_revision(revision)
+    else:
+        lint_report = LintReport(findings=(), rules_passed=0)
     return PublicationForm(
         data,
         lint_report=lint_report,
@@ -90,7 +94,8 @@ def _render_revision(
     if isinstance(open_review, review.OpenReview):
         approval_request = open_review.approval_request
         context["may_view_review"] = may_view_request(request, approval_request)
-        # The request is read after the revision, so it may be about a later edit than the one that this page shows.
+        # Offer the vote only if the approval request covers the content shown. It was loaded after the revision,
+        # so someone may have edited the draft and requested a new review in between.
         if context["may_view_review"] and review.is_unchanged(revision, approval_request):
             context |= build_decision_context(request, approval_request)
     return render(request, "playbooks/revision.html", context, status=status)

@@ -41,7 +41,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
     if operation == Operation.AUTOSAVE:
         return _render_preview(request, playbook, section, form, autosave)
-    if form.is_row_change or operation == Operation.PREVIEW:
+    if form.is_row_change or operation == Operation.PREVIEW:  # adding or removing a form row does not save the draft
         return _render_section(request, playbook, section, form)
     if not form.is_valid():
         return _render_section(request, playbook, section, form, status=422)
@@ -113,7 +113,7 @@ def _render_save_error(
     if error.code == "changed_meanwhile":
         content = drafts.get_editor_content(playbook).text
         form.initial = {"digest": sections.compute_digest(section, content)}
-        form.rebase()
+        form.rebase()  # copies the current digest into the bound data
     problems = error.extra.get("problems", ())
     form.add_problems(tuple(Problem(**problem) for problem in problems))
     page_error = None if problems else error

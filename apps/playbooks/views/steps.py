@@ -62,7 +62,7 @@ def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
     if operation == Operation.AUTOSAVE:
         autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
         return _render_preview(request, editor, autosave)
-    if editor.form.is_row_change:
+    if editor.form.is_row_change:  # the user only added or removed a row of a list field
         unsaved.store(playbook, autosave_key, request.POST, by=request.person)
         return _render_step(request, editor)
     if not editor.form.is_valid():
@@ -81,7 +81,7 @@ def _save_step(request: Request, editor: StepEditor, operation: str, autosave_ke
         draft = drafts.save(playbook, by=request.person, content=new_content, version=editor.form.get_version())
     except ApplicationError as error:
         if error.code == "changed_meanwhile":
-            editor.form.rebase()
+            editor.form.rebase()  # resubmitting then overwrites the concurrent edit
         return _render_step(request, editor, error=error, status=error.status)
 
     unsaved.discard(playbook, autosave_key, by=request.person)
@@ -156,7 +156,11 @@ def restore_step(request: Request, slug: str) -> HttpResponse:
 def _run_step_action(
     request: Request, slug: str, action: Callable[[Playbook, str], int], pressed: str = ""
 ) -> HttpResponse:
-    """Run `action` with the posted digest, and open the step that it returns. `pressed` is the button to refocus."""
+    """Run `action` on the draft's steps, then redirect to the step whose position it returns.
+
+    `action` receives the digest of the steps that the user saw, to detect concurrent edits. After a move, `pressed` is
+    the destination ("up", "down" or a position), which decides the move button that regains keyboard focus.
+    """
     playbook = get_editable_playbook(request, slug)
     try:
         position = action(playbook, ControlForm(request.POST).get("digest"))
@@ -216,16 +220,17 @@ def _render_step(
     status: int = 200,
 ) -> HttpResponse:
     playbook = editor.playbook
-    removed = request.session.get("removed_step") or {}
+    removed = request.session.get("removed_step") or {}  # stored so that this page can offer to undo the removal
+    edited_content = editor.apply_input()
     context = {
-        **contexts.build_form_tab_context(playbook, editor.apply_input(), "steps", request.person, editor.form, error),
+        **contexts.build_form_tab_context(playbook, edited_content, "steps", request.person, editor.form, error),
         "form": editor.form,
         "autosave": autosave,
         "position": editor.position,
         "steps_digest": step_actions.compute_steps_digest(editor.content),
         "step_choices": list_step_choices(playbook.organisation_id),
         "removed_step": removed if removed.get("playbook") == playbook.slug else None,
-        "move_direction": request.GET.get("pressed", ""),
+        "move_direction": request.GET.get("pressed", ""),  # the move button to refocus: "up" or "down"
     }
     add_conversion_context(context, request, playbook, editor.content)
     return render(request, "playbooks/step.html", context, status=status)
