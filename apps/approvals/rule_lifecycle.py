@@ -86,7 +86,7 @@ def apply_approved_creation(by: Person, arguments: Mapping[str, Any]) -> None:
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
     """Change the rule after a second person has approved it."""
     rule = _get_rule_from_arguments(by, arguments)
-    updated_rule = _reload_active_rule(rule)
+    updated_rule = _reload_active_rule(rule)  # a second instance, so that `rule` keeps the old definition
     for name, value in _extract_rule_fields(arguments).items():
         setattr(updated_rule, name, value)
     _apply_change(rule, updated_rule, by)
@@ -119,6 +119,7 @@ def _request_approval_if_weaker(
     if weakened_situation is None:
         return False
 
+    # The handler for `action` receives these arguments once the change is approved.
     arguments = {
         "rule": str(old_rule.pk) if old_rule else "",
         "fields": _serialize_rule_fields(new_rule) if new_rule else {},
@@ -126,6 +127,7 @@ def _request_approval_if_weaker(
     described_rule = new_rule or old_rule
     assert described_rule is not None
     detail = describe_rule(described_rule, get_role_names(organisation.pk))
+    # The weakened permission is the one for restores or destructive actions if it applies, otherwise plain approval.
     affected_permissions = frozenset({weakened_situation.elevated_permission or APPROVE})
     subject = old_rule or organisation
     change = SensitiveChange(action, subject, title, arguments, affected_permissions, detail)
@@ -143,8 +145,9 @@ def _apply_creation(rule: Rule, by: Person | System) -> Rule:
 
 
 def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
+    """Save the updated rule, audit the change, and void the open requests whose requirements it changes."""
     names_by_role = get_role_names(rule.organisation.pk)
-    locked_ids = lock_rules_exclusive(rule.organisation)
+    locked_request_ids = lock_rules_exclusive(rule.organisation)
     _reload_active_rule(rule)  # raises if the rule was retired before the lock was taken
     _save_rule(updated_rule)
     record_event(
@@ -153,20 +156,21 @@ def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
         by=by,
         name=updated_rule.name,
         before=describe_rule(rule, names_by_role),
-        says=describe_rule(updated_rule, names_by_role),
+        says=describe_rule(updated_rule, names_by_role),  # the stored key for the new description
     )
-    void_outdated_requests(rule.organisation, by=by, rule_name=updated_rule.name, locked_ids=locked_ids)
+    void_outdated_requests(rule.organisation, by=by, rule_name=updated_rule.name, locked_ids=locked_request_ids)
     return updated_rule
 
 
 def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
-    locked_ids = lock_rules_exclusive(rule.organisation)
+    """Deactivate the rule, audit that, and void the open requests whose requirements change as a result."""
+    locked_request_ids = lock_rules_exclusive(rule.organisation)
     rule = _reload_active_rule(rule)
     rule.active = False
     rule.save(update_fields=["active"])
     description = describe_rule(rule, get_role_names(rule.organisation.pk))
     record_event(events.RULE_RETIRED, rule, by=by, name=rule.name, says=description)
-    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
+    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_request_ids)
     return rule
 
 

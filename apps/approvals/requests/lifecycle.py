@@ -105,6 +105,7 @@ def request_approval(
     - If the rule needs no approval, the request is granted immediately without calling a handler, and the holders of
       `acknowledgement_roles` must acknowledge it within `acknowledgement_minutes`. With `waits`, it stays open until a
       person starts it (see `self_approval`).
+    - Approvers must accept each of `losses` and `risks`, and type the text in `confirm` if it is set.
     - `by` is the actor if the request is made on the requester's behalf. `url` defaults to the request's own page.
     - `causes` maps the IDs of involved people to their involvement, such as “reported it”.
     - `joint` decides the request together with others. It requires `waits`.
@@ -150,6 +151,7 @@ def _get_id(row: models.Model | UUID | None) -> UUID | None:
 def _insert_with_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> None:
     """Fill in the columns that derive from the others, then insert the request and its approver slots."""
     approval_request.url = approval_request.url or reverse("approvals:detail", args=[approval_request.pk])
+    # `causes` maps the ID of each person who triggered the request to a description of their involvement.
     approval_request.involved = [UUID(person_id) for person_id in approval_request.causes]
     if approval_request.state == ApprovalState.GRANTED:
         approval_request.decided_at = approval_request.requested_at
@@ -175,8 +177,8 @@ def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequen
 
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else []
     if any(substitutes_per_slot):
-        all_holdings = get_eligible_holdings(approval_request, ())  # no role filter
-        staffed_roles = set(all_holdings.values_list("role__slug", flat=True))
+        role_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+        staffed_roles = set(role_assignments.values_list("role__slug", flat=True))
         for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
             if substitute_ids:
                 is_staffed = any(role in staffed_roles for role in slot.roles)
@@ -210,7 +212,7 @@ def _schedule_follow_ups(
     """Schedule escalation for a request that awaits votes, or acknowledgements for one granted without approval."""
     if approval_request.state == ApprovalState.OPEN:
         needs_votes = bool(expand_slots(approval_request.rule))
-        if needs_votes:
+        if needs_votes:  # otherwise it only waits for someone to start it
             create_levels(approval_request, escalation_policy, now)
     elif acknowledging_roles:
         explanation = str(approval_request.rule.get("because") or NO_APPROVAL_MESSAGE)
@@ -218,9 +220,9 @@ def _schedule_follow_ups(
 
 
 def cast_vote(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> Vote | None:
-    """Approve or reject the request, or the whole joint approval that it belongs to.
+    """Approve or reject the request, or all requests that are decided together with it (a joint approval).
 
-    Returns None if a joint approval was only confirmed. See `vote_on_request` for the errors.
+    Returns None if the decision only confirmed joint requests that need no votes. See `vote_on_request` for the errors.
     """
     if approval_request.joint_id:
         return vote_jointly(approval_request, ballot, by=by)

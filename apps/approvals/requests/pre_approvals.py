@@ -19,10 +19,10 @@ from apps.timeline.audit_log import SYSTEM
 
 @transaction.atomic
 def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: ApprovalRequest) -> None:
-    """Grant an open request, and run its action, because all required approvers have approved `pre_approval`.
+    """Grant an open request with the votes cast in advance on `pre_approval`, and run its action.
 
-    The caller must store the row that lets Postgres link the two. Without it the votes do not count and
-    ApplicationError is raised.
+    Postgres verifies that the pre-approval covers this request, so the caller must first save the record that links
+    them. Otherwise the votes do not count and ApplicationError is raised.
     """
     approval_request = lock_request(approval_request)
     if approval_request.state != ApprovalState.OPEN or approval_request.votes.exists():

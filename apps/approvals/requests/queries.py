@@ -24,7 +24,10 @@ def lock_request(approval_request: ApprovalRequest) -> ApprovalRequest:
 
 
 def list_awaiting_vote(person: Person) -> list[ApprovalRequest]:
-    """Return the open requests that `person` can vote on now, one per decision, most urgent first."""
+    """Return the open requests that `person` can vote on now, most urgent first.
+
+    Of several requests that are decided by one joint vote, only the first is listed.
+    """
     voted_request_ids = Vote.objects.filter(person=person).values("approval_request_id")
     open_requests = (
         get_open_requests(person.organisation_id).exclude(requester=person).exclude(pk__in=voted_request_ids)

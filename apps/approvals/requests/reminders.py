@@ -60,7 +60,7 @@ def record_reminder(
         incident=approval_request.incident_id,
         title=approval_request.title,
         missing=missing_roles,
-        seats=[slot.position for slot in open_slots],
+        seats=[slot.position for slot in open_slots],  # the stored key for approver slots
     )
     return missing_roles
 
@@ -98,6 +98,7 @@ def _select_open_slots(approval_request: ApprovalRequest, position: int | None) 
         return open_slots
     matches = [slot for slot in open_slots if slot.position == position]
     if not matches:
+        # "seat" is the released field name for a slot position.
         raise InvalidInputError("No pending approval found at this position.", field="seat")
     return matches
 

@@ -32,7 +32,7 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     roles = slot_roles[first_unfillable]
     names_by_role = get_role_names(approval_request.organisation_id)
     role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
-    if eligible_ids[first_unfillable]:
+    if eligible_ids[first_unfillable]:  # it has candidates, but other slots need them all
         problem = (
             f"This request requires {len(slot_roles)} different approvers, but too few are available. "
             f"Everyone who can approve as {role_label} is needed for another approval."
@@ -43,9 +43,9 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
 
 
 def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
-    """Return the IDs of the people who could fill each slot of an unsaved request, including substitutes."""
-    all_holdings = get_eligible_holdings(approval_request, ())  # no role filter
-    holders = list(all_holdings.values_list("role__slug", "person_id"))
+    """Return, for each required vote (slot) of an unsaved request, the IDs of the role holders and their backups."""
+    role_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+    holders = list(role_assignments.values_list("role__slug", "person_id"))
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles)
     eligible_ids = []
     for roles, substitute_ids in zip(slot_roles, substitutes_per_slot, strict=True):
@@ -71,7 +71,8 @@ def _exclude_requester(
 ) -> list[list[UUID]]:
     """Remove the requester from each slot and, if one vote is enough, their suspected duplicate accounts."""
     excluded_ids = {requester_id}
-    if len(eligible_ids) == 1:
+    needs_single_vote = len(eligible_ids) == 1
+    if needs_single_vote:  # a second account would let the requester approve alone
         excluded_ids |= _get_duplicate_ids(approval_request, requester_id)
     return [[person_id for person_id in slot_ids if person_id not in excluded_ids] for slot_ids in eligible_ids]
 
@@ -112,12 +113,11 @@ def _get_duplicate_ids(approval_request: ApprovalRequest, requester_id: UUID) ->
 
 def _suggest_remedy(approval_request: ApprovalRequest) -> str:
     """Name the administrators who can assign the role, and existing approvers who could receive it."""
-    active_people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by(
-        "name"
-    )
-    administrators = active_people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
-    approver_ids = get_eligible_holdings(approval_request, ()).values("person_id")
-    existing_approvers = active_people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
+    people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by("name")
+    administrators = people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
+    approver_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+    approver_ids = approver_assignments.values("person_id")
+    existing_approvers = people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"
     approver_names = join_names([person.name for person in existing_approvers], "or")
     example = f", for example to {approver_names}" if approver_names else ""

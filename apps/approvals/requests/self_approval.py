@@ -35,6 +35,7 @@ def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetim
         return deny("This request requires approval from other users.")
     if not approval_request.is_open_at(now):
         return deny("This plan has expired. Update the plan to continue.")
+    # A request made in chat must first be confirmed by its requester.
     if approval_request.needs_confirmation and person.pk != approval_request.requester_id:
         return deny(describe_missing_confirmation(approval_request))
     return may(person, PROPOSE, approval_request.environment)
@@ -42,7 +43,7 @@ def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetim
 
 @transaction.atomic
 def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> bool:
-    """Grant the request and run its action. Idempotent: return False if it was already granted.
+    """Grant a request that needs no approvers and run its action. Return False if it was already granted.
 
     The caller must have checked for a recent sign-in or a token with the `approve` scope. Raises the same errors as a
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
@@ -57,8 +58,10 @@ def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> b
     permission = may_start(by, approval_request, now=database_now())
     if not permission:
         raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
+
     require_acceptance(approval_request, ballot.accepts, ballot.confirm)
-    if approval_request.needs_confirmation:  # only the requester gets this far, and starting is their confirmation
+    # A request made in chat needs its requester's confirmation. `may_start` admits only them, so starting confirms it.
+    if approval_request.needs_confirmation:
         approval_request = confirm_request(approval_request, by=by)
     close(approval_request, ApprovalState.GRANTED)
     require_acknowledgements(approval_request)

@@ -84,7 +84,7 @@ def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) 
 
     now = database_now()
     permission, default_assignment = permissions.resolve_voter_slot(by, approval_request, now=now)
-    if default_assignment is None:
+    if default_assignment is None:  # either the person is not eligible, or the request is closed
         if approval_request.is_open_at(now):
             raise ForbiddenError(permission.reason)
         code = "expired" if now >= approval_request.expires_at else "decided"
@@ -135,16 +135,17 @@ def list_statements(terms: AcceptanceTerms) -> list[str]:
 
 
 def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
-    """Accept the slug that the request asks for or, if the service was renamed, another of its slugs."""
-    if typed_slug == terms.confirm.casefold():
+    """Return True if the approver typed the expected service slug, or its other slug from before or after a rename."""
+    expected_slug = terms.confirm
+    if typed_slug == expected_slug.casefold():
         return True
-    if not isinstance(terms, ApprovalRequest):
+    if not isinstance(terms, ApprovalRequest):  # other terms have no service to look up
         return False
     service = terms.environment.service if terms.environment else terms.service
     if service is None:
         return False
     service_slugs = service.known_slugs
-    return typed_slug in service_slugs and terms.confirm in service_slugs
+    return typed_slug in service_slugs and expected_slug in service_slugs
 
 
 def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], confirm: str) -> None:
@@ -171,6 +172,7 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], confirm: 
 def _record_vote(approval_request: ApprovalRequest, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
     names_by_role = permissions.get_role_names(approval_request.organisation_id)
     role_name = names_by_role.get(recorded_vote.role, recorded_vote.role)
+    # The event's message ends with `note`, so the value includes its own punctuation.
     sentence_ending = f": “{recorded_vote.note}”" if recorded_vote.note else "."
     record_event(
         events.APPROVED if recorded_vote.decision == "approve" else events.REJECTED,

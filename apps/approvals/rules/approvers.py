@@ -33,9 +33,9 @@ def get_participants(organisation_id: UUID | OuterRef) -> QuerySet[Person]:
 
 def get_approvers(organisation_id: UUID | OuterRef, roles: Iterable[str] | None = None) -> QuerySet[Person]:
     """Return the people who can sign in and hold one of `roles` (slugs; default: any approver role), by name."""
-    can_approve = Q(roles__permission_codes__contains=[APPROVE]) | Q(
-        roles__grants__permission_codes__contains=[APPROVE]
-    )
+    organisation_wide = Q(roles__permission_codes__contains=[APPROVE])
+    through_grant = Q(roles__grants__permission_codes__contains=[APPROVE])
+    can_approve = organisation_wide | through_grant
     role_filter = can_approve if roles is None else Q(roles__slug__in=list(roles))
     return get_people_with_login(organisation_id).filter(role_filter).distinct().order_by("name")
 

@@ -72,9 +72,11 @@ class SubjectPolicy:
         return cls(**{attribute_names.get(key, key): value for key, value in payload.items()})
 
     def to_candidate(self) -> RuleCandidate:
+        """Convert the policy to a candidate that competes with the organisation's rules."""
         return RuleCandidate(
             name=self.name,
             required_approvers=self.required_approvers,
+            # Procedure-specific rules override general ones. A floor is only a minimum, so it must not.
             is_procedure_specific=not self.floor,
             is_subject_policy=True,
             fallback=self.fallback,
@@ -182,9 +184,12 @@ def evaluate_policy(
 ) -> PolicyDecision:
     """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
-    `procedure` is a playbook slug, and `impacts` are keys of `IMPACTS`. Pass the target as `environment`, or several as
-    `environments`. `otherwise` is the policy that the subject itself declares. If that policy wins over the rules,
-    voters need `required_permission`. If no rule matches, no approval is needed.
+    - `procedure` is a playbook slug, and `impacts` are keys of `IMPACTS`.
+    - Pass the target as `environment`, or several targets as `environments`.
+    - `otherwise` is the policy declared by what is being approved, such as a playbook. It competes with the
+      organisation's rules, and if it wins, voters need `required_permission`.
+
+    If no rule or policy applies, no approval is needed.
     """
     all_environments = [*environments, environment] if environment else environments
     scopes: list[EnvironmentScope] = []
@@ -209,6 +214,8 @@ def evaluate_automatic_action(
     policy_decision = evaluate_situation(environment.organisation_id, situation, subject_policy)
     if not policy_decision.needs_no_approval:
         return policy_decision
+
+    # No rule requires approval, so evaluate again with a floor: a minimum that only stricter rules override.
     roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
     minimum_policy = SubjectPolicy(
         AUTOMATIC_ROLLBACK_POLICY_NAME, {"any_of": roles, "needed": 1}, DEFAULT_DUE_MINUTES, floor=True
@@ -225,7 +232,7 @@ def evaluate_situations(
     rules = list(Rule.objects.filter(matches_kind, organisation_id=organisation_id, active=True))
     roles = sorted(Role.objects.filter(organisation_id=organisation_id), key=lambda role: role.slug)
 
-    # Single-operator rules stop applying once the organisation has a second participant.
+    # A rule marked "alone" exempts a team of one from approval. It lapses once a second person can propose or approve.
     single_operator_rules = [rule for rule in rules if rule.required_approvers.get("alone")]
     if single_operator_rules and get_participants(organisation_id).count() > 1:
         rules = [rule for rule in rules if rule not in single_operator_rules]
@@ -246,7 +253,10 @@ def _select_with_minimums(
     subject_policy: SubjectPolicy | None,
     get_approver_roles: Callable[[str, str], list[str]],
 ) -> RuleSelection | None:
-    """Select among the matching rules, then add the built-in minimums for production if they are not met."""
+    """Select the deciding rule, falling back to built-in minimum approvals for production if it requires too little.
+
+    `subject_policy` is the policy declared by what is being approved, such as a playbook. It competes with the rules.
+    """
     candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
     if subject_policy:
         candidates.append(subject_policy.to_candidate())
@@ -254,7 +264,8 @@ def _select_with_minimums(
     if selection and selection.winner.is_single_operator:
         return selection  # a team of one is exempt from the minimums
 
-    # A restore or destructive action needs approvers besides those that additive rules add on top.
+    # A restore or destructive action (one with an elevated permission) needs approvers from a primary rule.
+    # Additive rules do not count, because they only supplement a primary rule's approvers.
     has_primary_approvers = (
         selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
     )
@@ -275,7 +286,10 @@ def _select_with_minimums(
 
 
 def _exclude_additive_roles(roles: Sequence[Role], rules: Sequence[Rule]) -> list[Role]:
-    """Return the roles that no additive rule requires. Such a rule adds its approvers to the winning rule's."""
+    """Return `roles` without those that an additive rule requires.
+
+    An additive rule does not compete with other rules: its approvers are needed on top of the winning rule's.
+    """
     additive_slugs: set[str] = set()
     for rule in rules:
         if is_additive(rule.impacts):
@@ -307,7 +321,7 @@ def _list_approver_roles(organisation_id: UUID, service: str, environment: str) 
 def _build_second_person_minimum(role_slugs: list[str]) -> RuleCandidate:
     """Return the minimum policy for starting a production change: one approval from any of `role_slugs`.
 
-    If there are none, a CTO is required, as for a restore.
+    If no role can approve, require the CTO role, so that the requirement is never empty.
     """
     return RuleCandidate(
         SECOND_PERSON_POLICY_NAME,
@@ -330,7 +344,7 @@ def build_policy_decision(
     """
     winner = selection.winner if selection else RuleCandidate(name="No rule", required_approvers={})
     defaults = subject_policy or SubjectPolicy(name="", required_approvers={})
-    considered = selection.considered if selection else ()
+    considered = selection.considered if selection else ()  # the matching rules, with the winner first
     escalation_policies = [candidate.escalation_policy for candidate in considered if candidate.escalation_policy]
     return PolicyDecision(
         required_approvers=_normalise_requirement(selection.required_approvers if selection else {}),
@@ -351,7 +365,8 @@ def build_policy_decision(
 def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> str:
     """Return the permission needed to vote. Restores and destructive actions in production need an elevated one.
 
-    Otherwise it is APPROVE if a rule decided, or the situation's permission if the subject's policy did.
+    Otherwise it is APPROVE, unless the policy of what is being approved, such as a playbook, won over the
+    organisation's rules (`decided_by_subject`).
     """
     if situation.elevated_permission:
         return situation.elevated_permission
@@ -359,6 +374,7 @@ def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> st
 
 
 def _normalise_requirement(requirement: ApprovalRequirement) -> ApprovalRequirement:
+    """Return a copy with defaults filled in. "also", a list of further approver groups, is omitted if empty."""
     normalised: ApprovalRequirement = {
         "all_of": list(requirement.get("all_of", [])),
         "any_of": list(requirement.get("any_of", [])),

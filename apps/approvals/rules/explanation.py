@@ -17,13 +17,14 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
         return f"{NO_RULE_MESSAGE}."
     requirement = describe_requirement(selection.primary_requirement, names_by_role)
     clauses = [f"{requirement}: {_describe_winner(selection.winner)}"]
-    if selection.retained:
+    if selection.retained:  # the playbook's policy or organisation rule that lost, but must still be satisfied
         clauses.append(_describe_extra_approvers(selection.retained, names_by_role))
     if selection.overridden:
         clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")
     if selection.insufficient_for_restore:
         clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} is not sufficient for a restore")
-    clauses += [_describe_extra_approvers(candidate, names_by_role) for candidate in selection.additive_rules]
+    for additive_rule in selection.additive_rules:  # these add approvers on top of the winner's
+        clauses.append(_describe_extra_approvers(additive_rule, names_by_role))
     clauses += _compare_strictness(selection.winner, selection.less_strict)
     return "; ".join(clauses) + "."
 
@@ -50,8 +51,9 @@ def _compare_strictness(winner: RuleCandidate, losing_rules: Sequence[RuleCandid
 
 
 def _describe_winner(winner: RuleCandidate) -> str:
+    """Return a phrase that names the deciding rule, such as "required by “Restores” at any severity"."""
     verb = "required" if winner.requires_approval else "allowed"
-    if winner.is_subject_policy:
+    if winner.is_subject_policy:  # a policy such as a playbook's own has no severity condition
         return f"{verb} by “{winner.name}”"
     severities = join_names(list(winner.severities), "and") if winner.severities else "any severity"
     return f"{verb} by “{winner.name}” at {severities}"

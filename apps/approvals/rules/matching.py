@@ -53,9 +53,10 @@ class EnvironmentScope:
 def get_environment_scopes(
     environment: EnvironmentLike, *, reaches_production: bool = False
 ) -> tuple[EnvironmentScope, ...]:
-    """Return the scopes to match for an Environment. One of unknown kind also matches as production.
+    """Return the scopes against which approval rules are matched for an environment.
 
-    An environment that reaches production matches only as production, whatever its kind.
+    An environment of unrecognised kind is also subject to the production rules. Pass `reaches_production` if actions
+    in it can change production: it is then matched only as production, whatever its kind.
     """
     scope = EnvironmentScope.from_environment(environment)
     production_scope = replace(scope, kind=PRODUCTION)
@@ -94,7 +95,7 @@ class Situation:
         return APPROVE_DESTRUCTION if DESTRUCTIVE in self.impacts else ""
 
     def as_json(self) -> dict[str, object]:
-        """Serialize the situation for storage."""
+        """Serialize the situation for storage. "places" and "right" are legacy keys that stored requests use."""
         scopes = [vars(scope) for scope in self.scopes]
         return {
             "kind": self.kind,
@@ -108,7 +109,7 @@ class Situation:
 
     @classmethod
     def from_json(cls, payload: Mapping[str, Any]) -> Situation:
-        """Rebuild a situation from the output of `as_json`."""
+        """Rebuild a situation from the output of `as_json`, which uses the legacy keys "places" and "right"."""
         scopes = tuple(EnvironmentScope(**scope) for scope in payload["places"])
         impacts = frozenset(payload["impacts"])
         changes_production = payload.get("changes_production", False)  # missing in older requests
@@ -138,7 +139,10 @@ def rule_matches(rule: Rule, situation: Situation) -> bool:
 
 
 def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
-    """Convert a matching Rule to a candidate. It is procedure-specific if it names a procedure or an impact of one."""
+    """Convert a matching Rule to a candidate, with the flags that decide its precedence over other rules.
+
+    It is procedure-specific if it names a playbook, or matched on what the action does, such as a restore or data loss.
+    """
     matching_impacts = situation.impacts.intersection(rule.impacts)
     procedure_impacts = matching_impacts & PROCEDURE_IMPACTS
     return RuleCandidate(
@@ -155,7 +159,7 @@ def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
         acknowledgement_roles=tuple(rule.acknowledgement_roles),
         acknowledgement_minutes=rule.acknowledgement_minutes,
         reason=rule.reason,
-        is_single_operator=bool(rule.required_approvers.get("alone")),
+        is_single_operator=bool(rule.required_approvers.get("alone")),  # "alone" marks a rule for a team of one
         rule_id=str(rule.pk),
     )
 

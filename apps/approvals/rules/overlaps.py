@@ -27,7 +27,7 @@ class Overlap:
 def find_overlaps(rules: Sequence[Rule]) -> list[Overlap]:
     """Return every pair of active rules that can match the same request but require different people.
 
-    Additive rules never conflict.
+    Additive rules are skipped: they add approvers on top of other rules, so they never conflict.
     """
     competing_rules = [rule for rule in rules if not is_additive(rule.impacts)]
     overlaps = []
@@ -40,16 +40,19 @@ def find_overlaps(rules: Sequence[Rule]) -> list[Overlap]:
 
 
 def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) -> Overlap:
+    """Determine which of two overlapping rules wins, and whether they are equally strict."""
     selection = select_rule([to_candidate(rule_a, shared_situation), to_candidate(rule_b, shared_situation)])
     assert selection is not None
     winner = rule_a if selection.winner.rule_id == str(rule_a.pk) else rule_b
+    # Despite its name, `less_strict` also includes a rule that lost a tie.
     is_tie = any(rank_requirement(loser) == rank_requirement(selection.winner) for loser in selection.less_strict)
     return Overlap(rule_a, rule_b, winner, is_tie)
 
 
 def _find_shared_situation(rule_a: Rule, rule_b: Rule) -> Situation | None:
-    """Return a situation that both rules match, or None."""
-    kind = _find_shared_value(rule_a.kinds, rule_b.kinds, default=next(iter(REQUEST_KINDS)))
+    """Return an example of a request that both rules would match, or None if there is none."""
+    arbitrary_kind = next(iter(REQUEST_KINDS))
+    kind = _find_shared_value(rule_a.kinds, rule_b.kinds, default=arbitrary_kind)
     severity = _find_shared_value(rule_a.severities, rule_b.severities)
     procedure = _find_shared_value(rule_a.procedures, rule_b.procedures)
     if kind is None or severity is None or procedure is None:
@@ -58,8 +61,8 @@ def _find_shared_situation(rule_a: Rule, rule_b: Rule) -> Situation | None:
     if environment_kind is None or not _scopes_overlap(rule_a, rule_b):
         return None
 
-    scope = EnvironmentScope(environment="", service="", kind=environment_kind)
-    impacts = frozenset(rule_a.impacts) | frozenset(rule_b.impacts)
+    scope = EnvironmentScope(environment="", service="", kind=environment_kind)  # no particular environment
+    impacts = frozenset(rule_a.impacts) | frozenset(rule_b.impacts)  # one request can have the impacts of both
     return Situation(kind, severity, procedure, scopes=(scope,), impacts=impacts)
 
 
@@ -95,6 +98,7 @@ def _get_service_id(rule: Rule) -> UUID | None:
 
 def _involve_same_roles(rule_a: Rule, rule_b: Rule) -> bool:
     """Return whether both rules have the same approvers or, if they have none, the same acknowledging roles."""
+    # Each slot lists the roles that may cast one required vote. Sort both levels to compare regardless of order.
     slots_a = sorted(map(sorted, expand_slots(rule_a.required_approvers)))
     slots_b = sorted(map(sorted, expand_slots(rule_b.required_approvers)))
     if slots_a or slots_b:
