@@ -27,7 +27,7 @@ REQUEST_KINDS = ["rollback.start", "rollback.step", "rollback.skip", "rollback.a
 
 
 def may_work_alone(person: Person) -> PermissionResult:
-    """Check that the person is an administrator and the only participant, and that the mode is not already enabled."""
+    """Check whether the person may enable self-approval: they are an administrator, and the only operator."""
     permission = may(person, ADMINISTER)
     if not permission:
         return permission
@@ -48,19 +48,19 @@ def enable(organisation: Organisation, *, by: Person) -> Rule:
     permission = may_work_alone(by)
     if not permission:
         raise ApplicationError(f"{permission.reason} Nothing was changed.", code="not_alone")
-    # With no other approver, this only enforces the cooldown after an approver was removed.
+    # No one else can approve, so this creates no request. It only raises if an approver was removed too recently.
     change = SensitiveChange(
         "rule.make", organisation, RULE_NAME, arguments={}, affected_permissions=frozenset({APPROVE})
     )
     request_second_approval(change, by=by)
 
-    locked_ids = lock_rules_exclusive(organisation)
+    locked_ids = lock_rules_exclusive(organisation)  # also locks the open approval requests, and returns their IDs
     rule = Rule.objects.create(
         organisation=organisation,
         name=RULE_NAME,
         reason=RULE_REASON,
         kinds=REQUEST_KINDS,
-        required_approvers={"alone": True},
+        required_approvers={"alone": True},  # marks the self-approval rule
     )
     description = describe_rule(rule, names_by_role={})
     record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=description)

@@ -77,14 +77,14 @@ class RuleSelection:
 
     @property
     def primary_requirement(self) -> ApprovalRequirement:
-        """The winner's requirement, merged with that of the retained rule if there is one."""
+        """The winning rule's requirement, merged with that of `retained`, a second rule that must also be met."""
         if self.retained is None:
             return self.winner.required_approvers
         return merge_requirements(self.winner.required_approvers, self.retained.required_approvers)
 
     @property
     def required_approvers(self) -> ApprovalRequirement:
-        """The combined requirement of the winner, the retained rule and the additive rules."""
+        """The primary requirement, plus the roles that additive rules require on top of any other rule."""
         requirement = self.primary_requirement
         all_of = list(requirement.get("all_of", []))
         for candidate in self.additive_rules:
@@ -93,10 +93,11 @@ class RuleSelection:
 
     @property
     def considered(self) -> tuple[RuleCandidate, ...]:
-        """All the rules, starting with those that apply."""
+        """Every matching rule: first those whose approvers are required, then those that lost to another rule."""
         retained = [self.retained] if self.retained else []
+        enforced = (self.winner, *retained, *self.additive_rules)
         outranked = (*self.less_strict, *self.insufficient_for_restore, *self.overridden)
-        return (self.winner, *retained, *self.additive_rules, *outranked)
+        return (*enforced, *outranked)
 
 
 class RequirementRank(NamedTuple):
@@ -113,7 +114,10 @@ def rank_requirement(candidate: RuleCandidate) -> RequirementRank:
 
 
 def strictness_key(candidate: RuleCandidate) -> tuple[object, ...]:
-    """Return the sort key for candidates, where larger is stricter. It is a total order over distinct rules."""
+    """Return a sort key by which a stricter rule is larger. Distinct rules never tie.
+
+    In order: more votes, fewer eligible roles, more roles to notify, and an organisation's rule over a playbook's.
+    """
     slots = sorted(sorted(roles) for roles in expand_slots(candidate.required_approvers))
     acknowledging_role_count = len(set(candidate.acknowledgement_roles))
     is_organisation_rule = not candidate.is_subject_policy
@@ -153,13 +157,15 @@ def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
     contenders = regular_rules or rules  # fallbacks apply only if nothing else matches
 
     overridden = [rule for rule in contenders if _is_overridden(rule, contenders)]
-    applicable = [rule for rule in contenders if rule not in overridden]
-    insufficient = _list_insufficient_for_restore(applicable)
-    finalists = [rule for rule in applicable if rule not in insufficient]
+    contenders = [rule for rule in contenders if rule not in overridden]
 
-    winner = max(finalists, key=strictness_key)
-    retained = _find_retained_rule(winner, finalists)  # must be satisfied along with the winner
-    less_strict = [rule for rule in finalists if rule not in (winner, retained)]
+    # If a rule for data restores matches, no weaker rule may win.
+    insufficient = _list_insufficient_for_restore(contenders)
+    contenders = [rule for rule in contenders if rule not in insufficient]
+
+    winner = max(contenders, key=strictness_key)
+    retained = _find_retained_rule(winner, contenders)  # a second rule that must be satisfied along with the winner
+    less_strict = [rule for rule in contenders if rule not in (winner, retained)]
     return RuleSelection(
         winner=winner,
         overridden=_sort_strictest_first(overridden),
@@ -170,7 +176,7 @@ def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
 
 
 def _list_insufficient_for_restore(rules: Sequence[RuleCandidate]) -> list[RuleCandidate]:
-    """Return the rules whose approvers would not satisfy the strictest restore rule among them."""
+    """Return the rules that are weaker than the strictest of those that govern data restores."""
     restore_rules = [rule for rule in rules if rule.is_restore_rule and rule.requires_approval]
     if not restore_rules:
         return []
@@ -179,7 +185,10 @@ def _list_insufficient_for_restore(rules: Sequence[RuleCandidate]) -> list[RuleC
 
 
 def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]) -> bool:
-    """Return whether the candidate is a severity rule that yields to a procedure rule which requires approval."""
+    """Return whether the candidate is limited only by severity, and yields to a rule for this specific playbook.
+
+    "Procedure" means playbook. Only a rule that requires approval can override another.
+    """
     if not candidate.is_severity_specific or candidate.is_procedure_specific:
         return False
     procedure_rules = [rule for rule in contenders if rule.is_procedure_specific and rule.requires_approval]
@@ -189,22 +198,26 @@ def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]
 
 
 def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate]) -> RuleCandidate | None:
-    """Return the organisation rule that still applies if a playbook won, or the playbook policy if a rule won."""
+    """Return a second rule that must be satisfied along with the winning one, or None.
+
+    A playbook's own policy and the organisation's rules do not replace each other. Whichever side won, the strictest
+    rule of the other side still applies, unless the winner's approvers already satisfy it.
+    """
     if not winner.requires_approval:
         return None
     if winner.is_playbook_policy:
         counterparts = [candidate for candidate in remaining if candidate.rule_id]  # only organisation rules have one
     else:
         counterparts = [candidate for candidate in remaining if candidate.is_playbook_policy]
-    demanding = [candidate for candidate in counterparts if candidate.requires_approval]
-    strictest = max(demanding, key=strictness_key, default=None)
+    requiring_approval = [candidate for candidate in counterparts if candidate.requires_approval]
+    strictest = max(requiring_approval, key=strictness_key, default=None)
     if strictest is None or satisfies(winner.required_approvers, strictest.required_approvers):
         return None
     return strictest
 
 
 def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: ApprovalRequirement) -> ApprovalRequirement:
-    """Return the weakest requirement that satisfies both: the stricter one, their shared roles, or all their slots."""
+    """Return the weakest approval requirement that satisfies both of the given ones."""
     if satisfies(requirement_a, requirement_b):
         return requirement_a.copy()
     if satisfies(requirement_b, requirement_a):
@@ -218,6 +231,7 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
         if shared_roles:
             return {"any_of": shared_roles, "needed": 1}
 
+    # Otherwise, require the votes of both: every `all_of` role, and each `any_of` group separately.
     all_of = [*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]
     merged: ApprovalRequirement = {"all_of": list(dict.fromkeys(all_of))}
     for requirement in (requirement_a, requirement_b):
@@ -234,7 +248,10 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
 
 
 def satisfies(stricter: ApprovalRequirement, weaker: ApprovalRequirement) -> bool:
-    """Return whether meeting `stricter` always meets `weaker`: each slot of `weaker` matches a narrower one."""
+    """Return whether any votes that meet `stricter` also meet `weaker`.
+
+    A slot is one required vote. Each slot of `weaker` needs its own slot in `stricter` that accepts no other roles.
+    """
     strict_slots = expand_slots(stricter)
     weak_slots = expand_slots(weaker)
     matching: dict[int, int] = {}  # strict slot index: weak slot index
@@ -252,8 +269,9 @@ def _match_slot(
     matching: dict[int, int],
     visited: set[int],
 ) -> bool:
-    """Match a weak slot to a strict slot, reassigning others if needed (bipartite matching by augmenting paths).
+    """Pair `weak_slots[slot_index]` with a strict slot that accepts only a subset of its roles. Return True if it can.
 
+    Each slot lists the roles that may cast one vote. Earlier pairs are moved if needed (an augmenting path).
     `matching` maps strict slot indexes to weak ones, and is updated in place.
     """
     for strict_index, roles in enumerate(strict_slots):

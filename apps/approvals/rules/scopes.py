@@ -48,6 +48,8 @@ def resolve_scope(organisation_id: UUID, service_slug: str, environment_name: st
 
 
 def _get_referenced(model: type[ModelT], field: str, **lookup: object) -> ModelT:
+    """Return the row that matches `lookup`, or raise an `unknown_reference` error for `field`."""
+    # No name has control characters, and Postgres would reject a NUL in the query.
     if not all(value.isprintable() for value in lookup.values() if isinstance(value, str)):
         raise _unknown_reference_error(field)
     instance = model._default_manager.filter(**lookup).first()

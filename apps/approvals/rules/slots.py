@@ -49,11 +49,11 @@ def describe_requirement(requirement: ApprovalRequirement, names_by_role: Mappin
 
 
 def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[str, str]) -> str:
-    """Return the required approvers as a phrase, or "" if there are none."""
+    """Return the required approvers as a phrase, such as "CTO and 2 of SRE or DBA", or "" if there are none."""
     parts = []
     if all_of := requirement.get("all_of"):
         parts.append(join_role_names(all_of, names_by_role, "and"))
-    extra_groups = requirement.get("also", [])
+    extra_groups = requirement.get("also", [])  # further `any_of` groups, from merging two rules
     for group in (requirement, *extra_groups):
         if any_of := group.get("any_of"):
             alternatives = join_role_names(any_of, names_by_role, "or")
@@ -61,6 +61,7 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
             parts.append(alternatives if needed == 1 else f"{needed} of {alternatives}")
     if not extra_groups:
         return " and ".join(parts)
+    # A comma separates two lists of alternatives: "A or B, and C or D".
     *leading_parts, last_part = parts
     return f"{' and '.join(leading_parts)}, and {last_part}"
 

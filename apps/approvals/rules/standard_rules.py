@@ -36,20 +36,21 @@ DEFAULT_RULES: Sequence[Mapping[str, object]] = (RESTORE_RULE, PERSONAL_DATA_RUL
 
 
 def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str, Any]] = DEFAULT_RULES) -> list[Rule]:
-    """Create and return the rules whose names the organisation has never used, even for a retired rule.
+    """Create and return the default rules that the organisation never had, if it has their roles and playbooks.
 
     Idempotent: rules that an administrator changed or retired are left alone.
     """
-    # Loading hundreds of playbooks is slow, so do it only if a rule names one, and before the transaction starts.
-    needs_procedures = any(rule_input.get("procedures") for rule_input in rules)
-    procedure_slugs = {procedure.slug for procedure in list_procedures(organisation.pk)} if needs_procedures else set()
+    # A rule lists playbook slugs under "procedures". Loading hundreds of playbooks is slow, so do it only if a rule
+    # names one, and before the transaction starts.
+    needs_playbooks = any(rule_input.get("procedures") for rule_input in rules)
+    playbook_slugs = {playbook.slug for playbook in list_procedures(organisation.pk)} if needs_playbooks else set()
     with transaction.atomic():
         names_by_role = dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
         existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
         created_rules = []
         for rule_input in rules:
-            has_procedures = procedure_slugs.issuperset(rule_input.get("procedures", []))
-            is_applicable = has_procedures and _has_required_roles(rule_input, names_by_role)
+            has_playbooks = playbook_slugs.issuperset(rule_input.get("procedures", []))
+            is_applicable = has_playbooks and _has_required_roles(rule_input, names_by_role)
             if is_applicable and rule_input["name"] not in existing_names:
                 rule = _create_default_rule(organisation, rule_input, names_by_role)
                 created_rules.append(rule)

@@ -24,9 +24,9 @@ DEFAULT_ACKNOWLEDGEMENT_MINUTES = 60
 def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, object]:
     """Validate the input and return the fields of a Rule. `roles` are the organisation's role slugs.
 
-    `rule_input` can have `name`, `because`, `kinds`, `severities`, `procedures`, `environment_kinds`, `service`,
-    `environment`, `impacts`, `all_of`, `any_of`, `needed`, `due_minutes`, `expires_minutes`, `ladder`, `told_after` and
-    `told_within_minutes`. Missing keys are treated as empty. Raises InvalidInputError naming the field.
+    Some keys of `rule_input` have older names: `because` is the reason, `procedures` are playbook slugs, `ladder` is
+    the escalation policy, and `told_after` and `told_within_minutes` say who must acknowledge and how soon. Missing
+    keys are treated as empty. Raises InvalidInputError naming the field.
     """
     role_slugs = set(roles)
     procedures = _clean_string_list(rule_input.get("procedures"), "procedures")
@@ -51,6 +51,8 @@ def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iter
         **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
     _require_due_before_expiry(fields["due_minutes"], fields["expires_minutes"])
+
+    # A rule for an additive impact (privacy) adds its roles to other rules' approvers, so it can only use `all_of`.
     requirement = fields["required_approvers"]
     uses_only_all_of = requirement["all_of"] and not requirement["any_of"]
     if is_additive(fields["impacts"]) and not uses_only_all_of:
@@ -71,6 +73,7 @@ def _clean_environment_kinds(organisation_id: UUID, values: Iterable[str] | None
 
 
 def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> ApprovalRequirement:
+    """Validate the required approvers: each of the `all_of` roles, and `needed` votes from the `any_of` roles."""
     all_of = _clean_roles(rule_input.get("all_of"), "all_of", role_slugs)
     any_of = _clean_roles(rule_input.get("any_of"), "any_of", role_slugs)
     needed = 1 if rule_input.get("needed") is None else rule_input["needed"]
@@ -87,7 +90,7 @@ def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: 
     """Validate the escalation levels. Errors use the field's legacy name, `ladder`."""
     levels = [
         EscalationTerms(
-            minutes=_clean_minutes(level.get("minutes"), "ladder") or 0,
+            minutes=_clean_minutes(level.get("minutes"), "ladder") or 0,  # a missing delay is rejected below
             roles=_clean_roles(level.get("roles"), "ladder", role_slugs),
         )
         for level in raw_levels
@@ -98,9 +101,10 @@ def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: 
         )
     delays = [level["minutes"] for level in levels]
     is_increasing = all(earlier < later for earlier, later in pairwise(delays))
-    if not is_increasing or len(delays) > MAX_VOTES:
+    max_levels = MAX_VOTES  # levels have the same limit as required votes
+    if not is_increasing or len(levels) > max_levels:
         raise InvalidInputError(
-            f"ladder: escalation levels must have increasing delays (at most {MAX_VOTES} levels).", field="ladder"
+            f"ladder: escalation levels must have increasing delays (at most {max_levels} levels).", field="ladder"
         )
     return levels
 

@@ -23,7 +23,8 @@ UNMATCHED = "elsewhere"  # a kind, scope or procedure that no rule names
 def find_weakened_situation(
     rules_before: Sequence[Rule], rules_after: Sequence[Rule], roles: Sequence[Role]
 ) -> Situation | None:
-    """Return a situation in which `rules_after` requires less than `rules_before`, or None."""
+    """Return an example of a request that needs weaker approval under `rules_after` than before, or None."""
+    # Without a rule, a production rollback needs one vote from any role that may approve.
     default_requirement: ApprovalRequirement = {
         "any_of": sorted(role.slug for role in roles if APPROVE in role.permission_codes),
         "needed": 1,
@@ -36,15 +37,15 @@ def find_weakened_situation(
     for situation in _iter_situations(all_rules, changed_rules):
         matches_before = [rule for rule in rules_before if rule_matches(rule, situation)]
         matches_after = [rule for rule in rules_after if rule_matches(rule, situation)]
-        cache_key = (
+        outcome_key = (
             tuple(map(_get_fingerprint, matches_before)),
             tuple(map(_get_fingerprint, matches_after)),
             _is_production_start(situation),
             situation.impacts,
         )
-        if cache_key in checked_keys:
+        if outcome_key in checked_keys:
             continue
-        checked_keys.add(cache_key)
+        checked_keys.add(outcome_key)
 
         requirement_after = _get_requirement(matches_after, situation, default_requirement)
         requirement_before = _get_requirement(matches_before, situation, default_requirement)
@@ -56,7 +57,10 @@ def find_weakened_situation(
 def _get_requirement(
     rules: Sequence[Rule], situation: Situation, default_requirement: ApprovalRequirement
 ) -> ApprovalRequirement:
-    """Return the required approvers. A production change needs the default unless a rule waives approval."""
+    """Return the approvers that the matching `rules` require, or {} if no approval is needed.
+
+    If they require no vote, a production rollback still needs `default_requirement`, unless a rule waives approval.
+    """
     candidates = [to_candidate(rule, situation) for rule in rules]
     selection = select_rule(candidates)
     if selection and expand_slots(selection.required_approvers):
@@ -70,11 +74,11 @@ def _is_production_start(situation: Situation) -> bool:
 
 
 def _iter_situations(rules: Sequence[Rule], changed_rules: Sequence[Rule]) -> Iterator[Situation]:
-    """Yield one situation per distinguishable combination of conditions that a changed rule matches."""
+    """Yield hypothetical requests that a changed rule matches, one for each combination of the rules' conditions."""
     kinds: set[str] = set()
     for rule in changed_rules:
-        kinds.update(rule.kinds or REQUEST_KINDS)
-    procedures = {UNMATCHED}  # stands for any procedure that no rule names
+        kinds.update(rule.kinds or REQUEST_KINDS)  # a rule without kinds matches all of them
+    procedures = {UNMATCHED}  # playbook slugs; UNMATCHED stands for any playbook that no rule names
     impacts: set[str] = set()
     for rule in rules:
         procedures.update(rule.procedures)

@@ -40,7 +40,7 @@ def approval_request_list(request: Request) -> HttpResponse:
         for approval_request in lifecycle.get_open_requests(request.organisation.pk)
         if can_see(request.person, approval_request) and may(request.person, SEE_INTERNAL, approval_request)
     ]
-    # `awaiting_vote` comes first, so that the other requests of its joint approvals are dropped.
+    # Requests that share one joint approval are listed once. `awaiting_vote` comes first, so that its entries are kept.
     distinct_requests = keep_one_per_decision([*awaiting_vote, *visible_requests])
     other_requests = [candidate for candidate in distinct_requests if candidate not in awaiting_vote]
     recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
@@ -79,6 +79,7 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
     pending_form = pop_pending_form(request, vote_url) or QueryDict()
     own_vote = next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None)
+    # A control change weakens a safeguard, such as a role or a rule, and so needs a second person's approval.
     is_control_change = approval_request.kind == control_changes.REQUEST_KIND
     is_requester = approval_request.requester_id == request.person.pk
     return {

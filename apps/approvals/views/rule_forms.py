@@ -97,7 +97,8 @@ class RuleForm(forms.Form):
         role_choices = [(slug, names_by_role[slug]) for slug in slugs_by_name]
         for name in ("all_of", "any_of", "acknowledgement_roles"):
             self.fields[name].choices = role_choices  # type: ignore[attr-defined]
-        bind_pickers(self, scope=get_picker("places", person), procedures=get_picker("playbooks", person))
+        scope_picker = get_picker("places", person)  # services and environments
+        bind_pickers(self, scope=scope_picker, procedures=get_picker("playbooks", person))
 
         # Keep the rule's custom environment kinds selectable, which earlier versions allowed.
         stored_kinds = self.initial.get("environment_kinds") or []
@@ -118,16 +119,16 @@ class RuleForm(forms.Form):
             ) from None
 
     def get_rule_input(self) -> dict[str, object]:
-        """Return the input for `rule_lifecycle`."""
+        """Return the cleaned data in the format that `create_rule` and `change_rule` accept."""
         scope = self.cleaned_data["scope"]  # an environment, a service or None
         service_slug = ""
         environment_name = ""
-        if hasattr(scope, "service"):
+        if hasattr(scope, "service"):  # only an environment has a service
             service_slug = scope.service.slug
             environment_name = scope.name
         elif scope:
             service_slug = scope.slug
-        # The rule input uses the same legacy keys as its errors.
+        # Those functions expect some fields under older keys, such as "ladder" for `escalation_policy`.
         legacy_fields = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
         return {**self.cleaned_data, **legacy_fields, "service": service_slug, "environment": environment_name}
 

@@ -72,6 +72,7 @@ def create_rule(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             rule = rule_lifecycle.create_rule(request.organisation, by=request.person, rule_input=form.get_rule_input())
+            # No rule is returned if creating it needs a second approval.
             message = f"Rule “{rule.name}” created." if rule else APPROVAL_REQUIRED_MESSAGE
             return _redirect_with_success(request, message)
     return _render_form(request, form, status=422)
@@ -109,7 +110,9 @@ def retire_rule(request: Request, pk: UUID) -> HttpResponse:
     rule = rest_api.get_or_404(ACTIVE_RULES, request, pk=pk)
     require_recent_sign_in(request, next_url=reverse("rules:rule", args=[rule.pk]))
     rule = rule_lifecycle.retire_rule(rule, by=request.person)
-    return _redirect_with_success(request, APPROVAL_REQUIRED_MESSAGE if rule.active else f"Rule “{rule.name}” retired.")
+    if rule.active:  # retiring it is waiting for a second approval
+        return _redirect_with_success(request, APPROVAL_REQUIRED_MESSAGE)
+    return _redirect_with_success(request, f"Rule “{rule.name}” retired.")
 
 
 @require_POST
@@ -138,6 +141,7 @@ def eligible_approvers(request: Request) -> HttpResponse:
         context |= {
             "preview": approver_preview,
             "criteria": criteria,
+            # True if a request made by the viewer would lack an approver, since requesters cannot approve.
             "viewer_is_blocking": request.person in approver_preview.blocking_requesters,
         }
     status = 422 if form.is_bound and form.errors else 200
@@ -149,7 +153,7 @@ def _get_default_query(environments: Picker) -> dict[str, str]:
 
     If there are many environments, the most recently used production environment is chosen.
     """
-    options = environments.plain_choices or environments.suggestions
+    options = environments.plain_choices or environments.suggestions  # `plain_choices` is None if there are many
     production_options = [option for option in options if option.instance.kind == "production"]
     return {
         "kind": "rollback.start",

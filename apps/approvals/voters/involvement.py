@@ -57,7 +57,7 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
     """
     if len(list_open_slots(approval_request)) > 1:
         return ""
-    if approval_request.needs_confirmation:
+    if approval_request.needs_confirmation:  # the requester must first confirm a request that was made in chat
         return describe_missing_confirmation(approval_request)
     approver_ids = _list_approver_ids(approval_request)
     duplicate_pairs = get_cached_duplicates(person)
@@ -69,6 +69,8 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
 
     if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
+
+    # No approver is independent, so `person` either caused the request or may be a duplicate of a participant.
     if person.pk in approval_request.involved:
         involvement = approval_request.causes[str(person.pk)]  # such as "reported it"
         return f"You {involvement}, so another user must approve."
@@ -82,15 +84,17 @@ def describe_missing_confirmation(approval_request: ApprovalRequest) -> str:
 
 
 def _format_duplicate_account_reason(approval_request: ApprovalRequest, other_id: UUID, person: Person) -> str:
+    """Explain that `person` may not approve, because they may be the same person as the participant `other_id`."""
     other_person = Person.objects.get(pk=other_id, organisation_id=approval_request.organisation_id)
     if other_id == approval_request.requester_id:
         action_text = "submitted this request"
     else:
+        # `causes` says what each person did to trigger the request. Any other participant is an approver.
         action_text = approval_request.causes.get(str(other_id), "approved this request")
-    match_reason = get_cached_duplicates(person)[person.pk, other_person.pk]
+    shared_trait = get_cached_duplicates(person)[person.pk, other_person.pk]
     return (
         f"{other_person.name} ({other_person.email}) {action_text} and may be a duplicate of your account: "
-        f"both have {match_reason}. Another user must approve. {DISTINCTION_HINT_MESSAGE}"
+        f"both have {shared_trait}. Another user must approve. {DISTINCTION_HINT_MESSAGE}"
     )
 
 
@@ -124,7 +128,10 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
 
 
 def format_involvement(approval_request: ApprovalRequest) -> str:
-    """Describe the involved people for approvers. Return an empty string if only the requester is involved."""
+    """Explain whose approval is not enough alone: people who triggered the request, and suspected duplicate accounts.
+
+    Also mentions participants who shared an invite link. Returns "" if there is no one to mention but the requester.
+    """
     entries = list_involved_people(approval_request)
     # `entries` holds the people who caused the request first, then the suspected duplicates.
     initiator_count = len(approval_request.involved)
@@ -170,7 +177,7 @@ def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -
         organisation_id=approval_request.organisation_id, pk__in=voter_duplicate_ids & participant_ids
     )
     for duplicate in duplicates.order_by("email"):
-        match_label = duplicate_pairs[vote.person_id, duplicate.pk]
+        shared_trait = duplicate_pairs[vote.person_id, duplicate.pk]
         record_event(
             events.DUPLICATE_ACCOUNT_SUSPECTED,
             approval_request,
@@ -180,7 +187,7 @@ def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -
             email=vote.person.email,
             other=duplicate.name,
             other_email=duplicate.email,
-            same=match_label,
+            same=shared_trait,
         )
 
 

@@ -37,7 +37,7 @@ def require_other_approver(organisation_id: UUID, requirement: ApprovalRequireme
 def choose_slot(
     voter: Voter, approval_request: ApprovalRequest, candidates: Sequence[SlotAssignment]
 ) -> SlotAssignment | None:
-    """Choose the candidate slot that leaves the other slots fillable, since votes are never reassigned.
+    """Choose which required vote (slot) the voter casts, so that others can fill the rest. Votes are never moved.
 
     Ties prefer the voter's own role over substituting, then the slot with the fewest other eligible people. Runs one
     query, or none if there is no choice to make.
@@ -61,12 +61,11 @@ def choose_slot(
 
 
 def _list_other_eligible_people(voter: Voter, approval_request: ApprovalRequest) -> dict[UUID, list[UUID]]:
-    """Map each open slot's ID to the people who could fill it, excluding the voter and those who have voted."""
+    """Map the ID of each vote that is still needed (a slot) to the other people who could cast it."""
     earlier_voter_ids = {vote.person_id for vote in approval_request.votes.all()}
-    holdings = get_eligible_holdings(approval_request, roles=()).exclude(
-        person__in={voter.person.pk, *earlier_voter_ids}
-    )
-    holders = list(holdings.values_list("role__slug", "person_id"))
+    assignments = get_eligible_holdings(approval_request, roles=())  # no roles means every eligible role
+    other_assignments = assignments.exclude(person__in={voter.person.pk, *earlier_voter_ids})
+    holders = list(other_assignments.values_list("role__slug", "person_id"))
     eligible_by_slot = {}
     for slot in list_open_slots(approval_request):
         accepts_any_role = not slot.roles
@@ -75,10 +74,10 @@ def _list_other_eligible_people(voter: Voter, approval_request: ApprovalRequest)
 
 
 def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> list[int]:
-    """Return the zero-based indexes of slots left empty by a maximum matching; each person fills one slot.
+    """Return the zero-based indexes of the approver slots that stay empty when each person may fill only one.
 
-    `eligible_by_slot` lists the eligible people for each slot. Slots with no eligible person are the first to be
-    reported.
+    `eligible_by_slot` lists the eligible people for each slot. As many slots as possible are filled, starting with
+    those that have the fewest eligible people.
     """
     slot_by_person: dict[Hashable, int] = {}
     fewest_candidates_first = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))

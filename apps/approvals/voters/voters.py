@@ -57,9 +57,10 @@ class Voter:
     def match_slot(
         self, approval_request: ApprovalRequest, slot: ApproverSlot, now: datetime, role: str = ""
     ) -> SlotAssignment | None:
-        """Return how the voter could fill this slot at `now`, optionally limited to `role`, or None.
+        """Return the role in which the voter could cast this required vote at `now`, or None. `role` limits the choice.
 
-        A substitute must also have the request's permission through a role that they hold themselves.
+        The voter's own roles come first. From `slot.substitutes_from`, they may also vote as a role's substitute, if
+        one of their own roles has the request's permission.
         """
         permitted_roles = self.get_permitted_roles(approval_request)
         if not permitted_roles:
@@ -112,8 +113,8 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
 def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) that grant the request's permission in its scope.
 
-    Excludes the requester. If only one vote is required, also excludes involved people and suspected duplicate accounts
-    of the requester.
+    Excludes the requester. If only one vote (slot) is required, it must be independent, so this also excludes the
+    people who triggered the request (`involved`) and suspected duplicate accounts of the requester.
     """
     holdings = RoleAssignment.objects.filter(
         organisation_id=approval_request.organisation_id,
