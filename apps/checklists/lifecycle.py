@@ -40,7 +40,7 @@ def create_checklist(
     Each item is `{text, role?, due_at?, hint?}`. Idempotent: if the rollback already has a checklist with this title,
     that one is returned, so a retried task creates no duplicate.
     """
-    Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock against concurrent duplicates
     if existing := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, title=title).first():
         return existing
     checklist = Checklist.objects.create(
@@ -86,7 +86,7 @@ def add_item(
         raise InvalidInputError(
             f"The item was not added because {owner.name} is deactivated. Select an active user.", field="owner"
         )
-    Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock, so that positions stay unique
     checklist = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
     if checklist is None:
         checklist = Checklist.objects.create(
@@ -122,13 +122,12 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
     evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
 
-    # If an issue tracker closed the item, its completions do not reflect its state, so any result is a change.
-    latest = item.completions.first()
-    if latest is None:
-        if result == UNDONE and not item.is_closed_externally:
-            raise InvalidInputError("This item is already open.", field="result")
-    elif not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
-        return latest
+    # Completions record the results set by people. After an issue tracker closes the item, any result is a change.
+    if latest_completion := item.completions.first():
+        if not item.is_closed_externally and _is_duplicate(latest_completion, by, result, note, evidence):
+            return latest_completion
+    elif result == UNDONE and not item.is_closed_externally:  # reopening an item that was never closed
+        raise InvalidInputError("This item is already open.", field="result")
 
     apply_result(item, result)
     item.save(update_fields=["state"])
@@ -159,12 +158,12 @@ def close_from_tracker(
 ) -> bool:
     """Close an item because its issue was closed in an issue tracker. Return True if the item changed.
 
-    No completion is created. A result that a person set after `closed_at` takes precedence, as does any such result if
-    `closed_at` is unknown.
+    The item stays open if a person set its result after `closed_at`, or at any time if `closed_at` is unknown.
+    `completions` records only the results set by people, so nothing is added to it.
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
-    latest = item.completions.first()
-    has_newer_manual_result = latest is not None and (closed_at is None or latest.at >= closed_at)
+    latest_manual = item.completions.first()
+    has_newer_manual_result = latest_manual is not None and (closed_at is None or latest_manual.at >= closed_at)
     if item.state != OPEN or has_newer_manual_result:
         return False
     apply_result(item, result)

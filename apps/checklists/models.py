@@ -78,7 +78,7 @@ class Item(OrganisationRow):
         """Whether an issue tracker closed the item and no person has set a result since."""
         if self.state == OPEN:
             return False
-        # A tracker creates no completion, so the state then disagrees with the completion history.
+        # A completion records a result set by a person. A tracker changes the state without creating one.
         return self.latest_completion is None or STATE_BY_RESULT[self.latest_completion.result] != self.state
 
 

@@ -53,7 +53,7 @@ def item_detail(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def check_off_item(request: Request) -> HttpResponse:
-    """Set a result in one click. The live stream updates all pages."""
+    """Set a checklist item's result from the clicked button, whose value is `<item id>:<result>`."""
     form = CheckOffForm(request.POST)
     if not form.is_valid():
         raise NotFoundError("Checklist item not found.")
@@ -61,7 +61,7 @@ def check_off_item(request: Request) -> HttpResponse:
     item = _get_item_or_404(request, item_id)
     lifecycle.set_item_result(item, by=request.person, result=result)
     if request.headers.get("HX-Request"):
-        return HttpResponse(status=204)
+        return HttpResponse(status=204)  # the live event stream updates the page
     return _redirect_to_incident(item)
 
 
@@ -96,7 +96,7 @@ def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> d
         "incident": incident,
         "form": form,
         "may_check_off": may_check_off(request.person, item),
-        "strip": build_header_context(incident),
+        "strip": build_header_context(incident),  # the incident header
     }
 
 

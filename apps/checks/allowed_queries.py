@@ -10,10 +10,10 @@ from rollback_portal.sdk.contract import ActionCall, Provider
 
 
 def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: ActionCall, *, by: Principal) -> str:
-    """Return why a manual query may not run in the owner's organisation, or an empty string.
+    """Return why the database queries in `call` may not be run manually, or an empty string if they may.
 
     An arbitrary query could read every row, so it must appear in a published playbook and `by` needs the query
-    permission.
+    permission. `owner` is the row, such as a connection, that determines the organisation.
     """
     queries = {query.strip() for query in provider.list_queries(call)}
     if not queries:

@@ -51,7 +51,7 @@ class CheckRunResponse(rest_api.ResponseSchema):
         return cls(
             passed=result.passed,
             message=result.message,
-            readings=[CheckRunReading(state=mark, text=text) for mark, text in result.readings],
+            readings=[CheckRunReading(state=state, text=text) for state, text in result.readings],
             value=result.value,
             unit=unit,
             window_seconds=result.window_seconds,

@@ -29,16 +29,16 @@ class ErrorSample(NamedTuple):
     @property
     def description(self) -> str:
         """The sample size and window, such as "24 of 72 requests in 1 min"."""
-        minutes = math.floor(self.span / timedelta(minutes=1)) + 1
+        minutes = math.floor(self.span / timedelta(minutes=1)) + 1  # count the minute in progress, so never "0 min"
         noun = "request" if self.request_count == 1 else "requests"
         return f"{self.failure_count} of {self.request_count} {noun} in {minutes} min"
 
 
 def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
-    """Sum the window that ends with the first of `rounds`, which are newest first. None if it has no requests.
+    """Total the most recent requests and failures in `rounds` (newest first), or return None if there are no requests.
 
-    The window grows from MIN_WINDOW towards MAX_WINDOW until it has enough requests. If it ends after `live_since`,
-    when the current release went live, it excludes the rounds of earlier releases.
+    Always look back MIN_WINDOW, and up to MAX_WINDOW while there are fewer than MIN_SAMPLE_SIZE requests. Never look
+    back across `live_since`, when the current release went live.
     """
     samples = iter(rounds)
     total = next(samples, None)

@@ -73,10 +73,13 @@ class ProbeResult:
 
 
 def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult:
-    """Run a playbook check once: `{path | url, method, status, contains, header, json}`. Never raises.
+    """Run a playbook's HTTP check once. Never raises; the result is `unreadable` if no response could be obtained.
 
-    `path` is joined to the environment's public URL. Without `status`, any 2xx passes. `failing_percent` sets a maximum
-    error rate for a fresh round of probe requests; it is checked alone, or after the other conditions pass.
+    A check has one or both of these parts. With both, the second runs only if the first passes.
+
+    1. A request to `url`, or to `path` under the environment's public URL, with an optional `method`. The response must
+       match `status` (any 2xx by default), `contains`, `header` and `json`.
+    2. `failing_percent`: the maximum error rate for a fresh batch of probe requests.
     """
     url = build_url(environment, check)
     if not url:
@@ -93,13 +96,14 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
         return response_check
     rate_check = _check_error_rate(environment, float(threshold))
     message = f"{response_check.message} {rate_check.message}"
-    readings = response_check.readings + rate_check.readings
+    readings = response_check.readings + rate_check.readings  # one pass or fail line per condition
     return replace(
         response_check, ok=rate_check.ok, message=message, readings=readings, failing_percent=rate_check.failing_percent
     )
 
 
 def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
+    """Request the URL and test the response. The result is `unreadable` if there is no response to test."""
     method = str(check.get("method") or "GET").upper()
     if method not in ALLOWED_METHODS:
         return CheckResult(ok=False, message=f"Unsupported HTTP method for a check: {method}.", unreadable=True)
@@ -107,10 +111,11 @@ def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
         response = fetch(url, method)
     except ProviderError as error:
         return _build_unreadable_result(str(error))
-    readings = tuple(_evaluate_conditions(response, check))
-    ok = all(mark == "done" for mark, _ in readings)
+    condition_results = tuple(_evaluate_conditions(response, check))
+    ok = all(state == "done" for state, _text in condition_results)  # "done" means passed
     milliseconds = round(response.seconds * 1000)
-    return CheckResult(ok, _format_summary(url, response, readings), readings, response.status, milliseconds)
+    summary = _format_summary(url, response, condition_results)
+    return CheckResult(ok, summary, condition_results, response.status, milliseconds)
 
 
 def _build_unreadable_result(error: str) -> CheckResult:
@@ -130,9 +135,10 @@ def build_url(environment: Environment, check: Mapping[str, object]) -> str:
 
 
 def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
-    """Return the URLs for a probe round: each path in `environment.probe`, repeated `times` times.
+    """Return the URLs to request in one round of probing, at most MAX_REQUESTS_PER_ROUND.
 
-    Falls back to the version endpoint's path. Paths are repeated until there are at least `min_count` URLs.
+    Use the probe's configured `paths`, or else the version endpoint's path. Repeat them as often as the `times` setting
+    says, or more if needed to reach `min_count` URLs.
     """
     probe_config = environment.probe or {}
     configured_paths = probe_config.get("paths")
@@ -170,7 +176,7 @@ def probe_url(url: str) -> ProbeResult:
 
 
 def _check_error_rate(environment: Environment, threshold: float) -> CheckResult:
-    """Measure the error rate with a fresh round of requests, so that no data predates the change."""
+    """Check the error rate with fresh requests, because stored probe results may predate the change being verified."""
     results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE))
     if not any(result.dns_resolved for result in results):
         return _build_unreadable_result(results[0].error)
@@ -204,6 +210,7 @@ def json_contains(actual: object, expected: object) -> bool:
 
 
 def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any]) -> list[Reading]:
+    """Return a pass or fail result for each condition of the check, starting with the HTTP status."""
     readings = [_check_status(response, check.get("status"))]
     if expected_text := str(check.get("contains") or ""):
         is_present = expected_text in response.body.decode("utf-8", "replace")
@@ -267,8 +274,9 @@ def _quote(text: str | None) -> str:
 
 
 def _format_summary(url: str, response: http_client.Response, readings: tuple[Reading, ...]) -> str:
-    failures = [text for mark, text in readings if mark == "failed"]
+    """Summarise the failed conditions, or else the HTTP status, as in `/health returned 200 (35 ms).`"""
+    failures = [text for state, text in readings if state == "failed"]
     path = urlsplit(url).path or "/"
-    _mark, status_text = readings[0]  # the status is always checked first
+    _state, status_text = readings[0]  # there is one reading per condition, and the HTTP status is first
     outcome = "; ".join(failures) if failures else status_text
     return f"{path} {outcome} ({response.seconds * 1000:.0f} ms)."

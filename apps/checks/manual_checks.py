@@ -22,7 +22,7 @@ MAX_DESCRIPTION_LENGTH = 500
 
 
 def run_check(connection: Connection, *, by: Principal, check: str, parameters: Mapping[str, object]) -> CheckResult:
-    """Run the check and return its result, which may be "unreadable". Call it outside a transaction.
+    """Run a provider's check on a user's request and record it in the audit log. Call it outside a transaction.
 
     A database accepts only queries from published playbooks, because an arbitrary query could read every row. Raises
     ForbiddenError, ApplicationError, or InvalidInputError for an unknown check or invalid parameters.
@@ -31,6 +31,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     provider = validate.require_provider(connection.provider)
     call = ActionCall(check, dict(parameters))
     if problems := provider.validate_check(call):
+        # If the provider supports the check, under its standard name or an alias, the parameters must be at fault.
         supported_names = {get_standard_name(supported.name) for supported in provider.checks}
         invalid_field = "parameters" if get_standard_name(check) in supported_names else "check"
         raise InvalidInputError(" ".join(problems), field=invalid_field)

@@ -76,10 +76,10 @@ def get_unprobed_environments() -> QuerySet[Environment]:
 
 
 def run_due_probes() -> int:
-    """Run a round for every environment that is due, and return the number of rounds stored.
+    """Send a round of probe requests to every environment that is due, and return the number of rounds stored.
 
-    Each worker should call this every two seconds in a dedicated thread. It returns once no round is in flight, and
-    leaves the probes that became due meanwhile to the next call: many small batches cost far more than one large one.
+    Each worker should call this every two seconds in a dedicated thread. It returns when all started rounds have
+    finished. Probes that are due by then wait for the next call, because fewer, larger batches are cheaper.
     """
     in_flight: list[PendingRound] = []
     stored_count = 0
@@ -119,12 +119,17 @@ def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
     if not claimed_ids:
         return []
     environments = Environment.objects.filter(pk__in=claimed_ids).select_related("service", "live")
+    # A row that fails to load is skipped. `lease` tells failure tracking how long it is until the next attempt.
     return load_rows(environments.prefetch_related("connections__connection"), lease=TYPICAL_INTERVAL)
 
 
 @transaction.atomic
 def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
-    """Claim due probes by moving their due time one period on, and to at least half a period from now."""
+    """Claim due probes by rescheduling them, and return their environments' IDs.
+
+    The next run is one interval after the previous due time. A probe that is running late waits at least half an
+    interval from now, so that it does not catch up in a burst.
+    """
     unlocked = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
     claimed_ids = list(unlocked.order_by("next_at").values_list("environment_id", flat=True)[:limit])
     if claimed_ids:
@@ -148,12 +153,12 @@ def _create_missing_probes(now: datetime) -> None:
 
 
 def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:
-    """Submit the round's requests. The version endpoint reuses a probe request that has the same URL."""
+    """Start one round of requests: the environment's probe URLs, plus its version endpoint unless already included."""
     urls = http.list_probe_urls(environment)
     probe_futures = [executor.submit(http.probe_url, url) for url in urls]
     version_future = None
-    if environment.serving:
-        version_url = http.build_url(environment, environment.serving)
+    if version_endpoint := environment.serving:
+        version_url = http.build_url(environment, version_endpoint)
         if version_url in urls:
             version_future = probe_futures[urls.index(version_url)]
         else:
@@ -162,7 +167,11 @@ def _start_round(environment: Environment, executor: Executor, now: datetime) ->
 
 
 def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
-    """Bulk-insert the rounds, then report the served versions and record any threshold crossings."""
+    """Save finished probe rounds, then record the versions they observed and any error rate threshold crossings.
+
+    The process_* helpers keep one environment's failure from affecting the others. `key` identifies the environment in
+    the log, and `lease` is the expected time until its next attempt.
+    """
     probe_rounds = process_each(rounds, _build_probe_round, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)
     stored_rounds = process_batch(
         probe_rounds, ProbeRound.objects.bulk_create, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL
@@ -180,23 +189,26 @@ def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
 
 
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
-    """Summarise a finished round. Requests whose DNS lookup failed are not counted."""
+    """Summarise a finished round of probe requests as an unsaved row. Requests that failed at DNS are not counted."""
     results = [future.result() for future in finished.probe_futures]
-    resolved = [result for result in results if result.dns_resolved]
-    failures = [result for result in resolved if result.failed]
-    latencies_ms = [round(result.response.seconds * 1000) for result in resolved if result.response]
-    problems = failures if resolved else results  # if nothing resolved, report the DNS error
-    detail = problems[0].summary if problems else ""
+    counted_results = [result for result in results if result.dns_resolved]
+    failures = [result for result in counted_results if result.failed]
+    latencies_ms = [round(result.response.seconds * 1000) for result in counted_results if result.response]
+    detail = ""
+    if failures:
+        detail = failures[0].summary
+    elif results and not counted_results:  # every lookup failed, so report the DNS error
+        detail = results[0].summary
 
     version_response = finished.version_future.result().response if finished.version_future else None
     version = None
     if version_response:
-        version = served_version.parse_version(version_response, finished.environment.serving).version
+        version = served_version.parse_version(version_response, endpoint=finished.environment.serving).version
     return ProbeRound(
         organisation_id=finished.environment.organisation_id,
         environment=finished.environment,
         at=finished.started_at,
-        requests=len(resolved),
+        requests=len(counted_results),
         failures=len(failures),
         slowest_ms=max(latencies_ms, default=None),
         version=version or "",
@@ -205,7 +217,10 @@ def _build_probe_round(finished: PendingRound) -> ProbeRound:
 
 
 def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
-    """Screen all environments in two queries, then recheck under a lock only those that appear to have changed."""
+    """Record an event for each environment whose error rate has crossed its threshold in either direction.
+
+    This finds the candidates without locking; _record_threshold_crossing() rechecks each one under a lock.
+    """
     environments_by_id = {environment.pk: environment for environment in environments}
     now = database_now()
     error_rates = readings.get_error_rates_since(environments_by_id, now - ERROR_RATE_WINDOW)

@@ -71,7 +71,8 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
     for index, bucket in enumerate(buckets):
         if bucket.measured_at < since:
             break
-        if window := sum_window(buckets[index:], environment.live_since):
+        this_and_older_buckets = buckets[index:]
+        if window := sum_window(this_and_older_buckets, environment.live_since):
             windows.append(window)
     windows.reverse()
 
@@ -82,15 +83,25 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
 def _load_buckets(
     environment: Environment, since: datetime, until: datetime, bucket_seconds: float
 ) -> list[ErrorSample]:
-    """Sum the probe rounds per time bucket, newest first. The bucket in which the release went live is split in two."""
-    earliest = since - MAX_WINDOW  # so that the first point has a full window
-    release_time = environment.live_since or since
+    """Sum the probe requests and failures per time bucket, newest first.
+
+    The bucket in which the current release went live is split in two, so that it does not mix releases.
+    """
+    parameters: dict[str, UUID | datetime | float] = {
+        "environment": environment.pk,
+        "earliest": since - MAX_WINDOW,  # the first chart point's rolling window reaches back before `since`
+        "since": since,
+        "until": until,
+        "bucket_seconds": bucket_seconds,
+        "released_at": environment.live_since or since,
+    }
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT sum(requests), sum(failures), max(at) FROM checks_proberound
-               WHERE environment_id = %s AND at >= %s AND at <= %s AND requests > 0
-               GROUP BY date_bin(make_interval(secs => %s), at, %s), at >= %s ORDER BY 3 DESC""",
-            [environment.pk, earliest, until, bucket_seconds, since, release_time],
+               WHERE environment_id = %(environment)s AND at >= %(earliest)s AND at <= %(until)s AND requests > 0
+               GROUP BY date_bin(make_interval(secs => %(bucket_seconds)s), at, %(since)s), at >= %(released_at)s
+               ORDER BY max(at) DESC""",
+            parameters,
         )
         return [ErrorSample(*row) for row in cursor.fetchall()]
 
@@ -148,7 +159,7 @@ def _load_latest_samples(environments: Collection[Environment]) -> defaultdict[U
 
 
 def _is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
-    """Return True if newer rounds are overdue, or if the timestamp is in the future because of clock skew."""
+    """Return whether a measurement is several probe intervals old, or is dated in the future because of clock skew."""
     probe_config = environment.probe or {}
     configured_seconds = probe_config.get("every_seconds")
     max_age = STALE_AFTER
@@ -157,37 +168,41 @@ def _is_stale(environment: Environment, measured_at: datetime, now: datetime) ->
         max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * interval_seconds))
 
     is_overdue = now - measured_at > max_age
-    is_in_future = measured_at > max(now, timezone.now()) + STALE_AFTER
+    current_time = max(now, timezone.now())  # the caller may have read `now` before the measurement was taken
+    is_in_future = measured_at > current_time + STALE_AFTER
     return is_overdue or is_in_future
 
 
 def get_chart_metrics(
     environment: Environment, before: datetime | None = None, now: datetime | None = None
 ) -> Readings:
-    """Return the summary metrics for the chart. `before` is when the suspect release went live. Two queries."""
+    """Return the current error rate and latency, and their medians over an earlier baseline period. Two queries.
+
+    The baseline ends at `before`, when the suspect release went live, or else just before the latest round of probes.
+    """
     now = now or timezone.now()
     rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(stale=True)
     latest_round = rounds[0]
     samples = [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds]
-    sample = sum_window(samples, environment.live_since)
+    current_window = sum_window(samples, environment.live_since)
 
-    recent_start = latest_round.at - LATEST_ROUND_WINDOW
-    baseline_end = before or recent_start
+    latest_round_start = latest_round.at - LATEST_ROUND_WINDOW
+    baseline_end = before or latest_round_start
     with connection.cursor() as cursor:
         cursor.execute(
             CHART_METRICS_SQL,
             {
                 "environment": environment.pk,
-                "recent": recent_start,
+                "recent": latest_round_start,
                 "baseline_start": baseline_end - BASELINE_WINDOW,
                 "baseline_end": baseline_end,
             },
         )
         max_latency, baseline_error_rate, baseline_latency = cursor.fetchone()
     return Readings(
-        error_percent=sample.percent if sample else None,
+        error_percent=current_window.percent if current_window else None,
         baseline_error_percent=baseline_error_rate,
         max_latency_ms=max_latency,
         baseline_max_latency_ms=None if baseline_latency is None else round(baseline_latency),
@@ -195,7 +210,7 @@ def get_chart_metrics(
         at=latest_round.at,
         stale=_is_stale(environment, latest_round.at, now),
         detail=latest_round.detail,
-        sample_description=sample.description if sample else "",
+        sample_description=current_window.description if current_window else "",
     )
 
 
@@ -210,15 +225,19 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
 
 
 def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
-    """Yield the chart's points. A window that has only begun to fill would swing between 0 and 100%, so skip it."""
+    """Yield a (time, error rate) chart point for each rolling window of probe results.
+
+    Skip windows with under half the expected requests, whose rate would swing between 0 and 100%. The latest window is
+    always included, so that the chart ends with the current rate.
+    """
     largest_request_count = max((window.request_count for window in windows), default=0)
-    full_window_size = min(MIN_SAMPLE_SIZE, largest_request_count)
+    expected_request_count = min(MIN_SAMPLE_SIZE, largest_request_count)  # a slow probe never reaches MIN_SAMPLE_SIZE
     previous_at: datetime | None = None
     for window in windows:
         if previous_at and window.measured_at - previous_at > max_gap:
-            yield previous_at + max_gap, None  # breaks the line
-        is_half_full = window.request_count >= full_window_size / 2
+            yield previous_at + max_gap, None  # a point without a value leaves a gap in the line
+        has_enough_requests = window.request_count >= expected_request_count / 2
         is_latest = window is windows[-1]
-        if is_half_full or is_latest:
+        if has_enough_requests or is_latest:
             yield window.measured_at, window.percent
         previous_at = window.measured_at

@@ -36,7 +36,10 @@ class ServingCheck:
 
 
 def fetch_version(environment: Environment) -> VersionReading:
-    """Fetch the served version as configured in `environment.serving`: `{path, header | json}`. Never raises."""
+    """Fetch the version that the environment is serving. On failure, the result has a reason and no version.
+
+    `environment.serving` gives the URL `path` and the response `header` or `json` path that contains the version.
+    """
     endpoint = environment.serving or {}
     url = http.build_url(environment, endpoint)
     has_version_source = endpoint.get("header") or endpoint.get("json")

@@ -68,6 +68,7 @@ def create_message_preview(request: Request, body: MessageToPreview) -> MessageP
     """
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     permissions.may_edit(rest_api.require_person(request), request.organisation).raise_if_denied()
+    # The playbook determines the available placeholders. Without one, use the template for new playbooks.
     content = drafts.STARTER_PLAYBOOK
     if body.playbook is not None:
         playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
