@@ -177,7 +177,7 @@ class CommunicationsConfig(AppConfig):
         register_periodic_task("summarise synthetic checks", check_summaries.summarise_checks, interval_seconds=900)
 
     def _register_page_hooks(self) -> None:
-        """Register live streams, message previews and incident commitments."""
+        """Register the status page's live streams, and the sources of an incident's follow-ups."""
         from apps.communications.status_page import live, shared_links
         from apps.communications.updates import playbook_messages, posting
         from apps.incidents.commitments import register_follow_up_source
@@ -195,6 +195,7 @@ class CommunicationsConfig(AppConfig):
             render=live.render_oldest_first,
             needs_refresh=live.is_ongoing,
         )
+        # Someone who watches through a shared link may do so only while that link is active.
         stream.register_credential_validator(live.LINK_ADMISSION, shared_links.filter_active_ids)
 
         register_follow_up_source(posting.iter_commitments)

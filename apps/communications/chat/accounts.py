@@ -140,10 +140,10 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
 
 
 def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
-    """End the chat account's expired links and those to `by`, to make room for a new link."""
+    """Before linking the token's chat account to `by`, end its links that have expired or already belong to `by`."""
     existing_links = ChatAccount.objects.filter(
         organisation_id=by.organisation_id,
-        signer=get_secret_fingerprint(token.connection),
+        signer=get_secret_fingerprint(token.connection),  # a chat is identified by its signing secret
         account=token.account,
         ended_at=None,
     )
@@ -152,7 +152,8 @@ def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
             existing.ended_at = now
             existing.save(update_fields=["ended_at"])
         elif existing.team != token.team:
-            # A workspace may have several IDs. The unique constraint only rejects a second link under the same one.
+            # Another person has linked this account. The unique constraint catches that only for the same workspace
+            # ID (`team`), but a workspace can have several IDs.
             raise ApplicationError(f"{ALREADY_LINKED_MESSAGE} Nothing was changed.")
 
 
@@ -177,9 +178,8 @@ def unlink_all_accounts(person: Person) -> None:
 
 def find_linked_person(connection: Connection, interaction: ChatInteraction) -> Person | None:
     """Return the person linked to the interaction's chat account, or None if it is not linked."""
-    links = get_active_accounts(connection).filter(
-        team__in=(interaction.team, *interaction.teams), account=interaction.user
-    )
+    workspace_ids = (interaction.team, *interaction.teams)  # a provider may have several IDs for one workspace
+    links = get_active_accounts(connection).filter(team__in=workspace_ids, account=interaction.user)
     latest_link = links.select_related("person__user").order_by("-linked_at").first()
     return latest_link.person if latest_link else None
 

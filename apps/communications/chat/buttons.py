@@ -34,25 +34,26 @@ REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision
 
 
 def may_vote_in_chat(requests: Sequence[ApprovalRequest]) -> PermissionResult:
-    """Check whether one button may decide these requests: never if any affects production or needs review."""
+    """Check whether a single click in chat may decide all these requests, or the user must open the portal."""
     if any(map(affects_production, requests)):
         return deny("Production changes must be approved in the portal.")
     if all(map(needs_no_approvers, requests)):
         return deny("No approval is required. Open the request in the portal to start it.")
-    if any(request.losses or request.confirm for request in requests):
+    if any(request.losses or request.confirm for request in requests):  # `confirm` is text that approvers must type
         return deny("Data loss must be accepted in the portal.")
     if any(request.risks for request in requests):
         return deny("Risks must be accepted in the portal.")
-    if any(map(needs_no_approvers, requests)):
+    if any(map(needs_no_approvers, requests)):  # only some need votes, and the others are started in the portal
         return deny("Some of these plans must be confirmed in the portal.")
     return ALLOWED
 
 
 def affects_production(approval_request: ApprovalRequest) -> bool:
-    """Return True if the request affects production, using the scopes recorded when it was created, if any."""
+    """Return True if the request affects production."""
     # A request without an environment is treated as production, the stricter case.
     if approval_request.environment is None:
         return True
+    # Prefer the affected scopes ("places") that the approval policy recorded when the request was created.
     policy_inputs = approval_request.rule.get("decided_by")
     recorded_scopes = policy_inputs["situation"]["places"] if policy_inputs else []
     if recorded_scopes:

@@ -50,8 +50,8 @@ class CommandContext:
     def find_incident(self) -> IncidentArgument:
         """Return the incident that the text starts with, and the rest of the text.
 
-        Without a reference, the default incident is returned. A merged incident stands for its survivor. Raises
-        NotFoundError for an unknown or hidden reference.
+        If the text does not start with an incident number, use the default incident. A merged incident resolves to the
+        one it was merged into. Raises NotFoundError if the number is unknown or hidden from the user.
         """
         match = REFERENCE_RE.match(self.text)
         if match is None:

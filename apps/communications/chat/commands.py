@@ -81,7 +81,7 @@ def build_retry_message(text: str, interaction: ChatInteraction, *buttons: Butto
     """Return a message that repeats what the user typed, with a button that runs it again."""
     text = _append_typed_text(text, interaction)
     if len(interaction.arguments) > MAX_RETRY_LENGTH:
-        # A message with buttons would truncate the text.
+        # The command is too long for a retry button. Any button would also truncate the text, so list plain links.
         link_lines = [f"{button.text}: {button.url}" for button in buttons]
         return Message("\n".join([text, *link_lines]))
     if not interaction.arguments:
@@ -91,8 +91,9 @@ def build_retry_message(text: str, interaction: ChatInteraction, *buttons: Butto
 
 
 def _append_typed_text(text: str, interaction: ChatInteraction) -> str:
-    """Repeat a command that has more than a subcommand, because the chat clears its input box."""
-    if len(interaction.arguments.split()) < 2:
+    """Append the user's command to the reply `text`, so that they can copy it after the chat clears its input box."""
+    has_text_after_subcommand = len(interaction.arguments.split()) > 1
+    if not has_text_after_subcommand:
         return text
     return f"{text}\nYou typed: {interaction.command or DEFAULT_COMMAND} {interaction.arguments}"
 

@@ -41,7 +41,10 @@ def list_decided_together(approval_request: ApprovalRequest) -> list[ApprovalReq
 
 
 def get_channel_visibility(connection: Connection, incident: Incident) -> Visibility:
-    """Return which environments a chat may name: all if it serves the incident's environment, otherwise its own."""
+    """Return the environments that messages sent through this chat connection may mention.
+
+    A chat that is attached to the incident's environment sees them all. Any other sees only those it is attached to.
+    """
     links = EnvironmentConnection.objects.filter(connection=connection)
     environment_ids = frozenset(links.values_list("environment_id", flat=True))
     return FULL_VISIBILITY if incident.environment_id in environment_ids else Visibility(environments=environment_ids)
@@ -72,12 +75,12 @@ def describe_stages(status: GroupStatus, visibility: Visibility) -> list[str]:
 
 def _describe_member(member: Rollback, status: GroupStatus) -> str:
     """Describe one rollback of a group by its planned version change, or by its state and live version."""
-    live = member.environment.live
-    version = live.version if live else "an unknown version"
+    live_release = member.environment.live
+    version = live_release.version if live_release else "an unknown version"
     if member.state == RollbackState.AWAITING_APPROVAL:
         return f"({version} → {member.target.version})"
     label = "not started" if member in status.waiting else member.get_state_display().lower()
-    # After an unverified change, the provider may already serve something else.
+    # A rollback that called the provider but has not succeeded may have changed the version since it was last read.
     has_called_provider = member.first_call_at is not None
     if has_called_provider and member.state != RollbackState.SUCCEEDED:
         return f"({label}, last seen serving {version})"

@@ -99,13 +99,14 @@ def _create_channel(channel_id: UUID) -> bool:
 
 
 def route_notification(notification: Notification, mentions: Sequence[str], attempt: AttemptContext) -> bool:
-    """Move a message from the incident's thread to its channel and invite the users it mentions. True if moved.
+    """Redirect an unsent thread reply to the incident's own channel, inviting those it mentions. True if redirected.
 
     Call it only if no earlier attempt can have posted the message. It stays in the thread if it is for an external
     audience, or if it mentions anyone who could not be invited and would therefore not be notified.
     """
     connection = notification.required_connection
     is_external = notification.route is not None and notification.route.audience != Visibility.INTERNAL
+    # The incident's thread is in the connection's default channel.
     is_reply = notification.channel == _get_default_channel(connection) and not is_thread_root(notification)
     if is_external or not is_reply:
         return False
@@ -121,9 +122,10 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
 
 
 def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
-    """Move a message that the incident's channel rejected back to the thread. Return False if it does not apply."""
-    is_channel_card = notification.reason.startswith(CHANNEL_CARD_PREFIX)
-    if is_channel_card or not is_in_channel(notification):
+    """Redirect a message that the incident's own channel rejected to the incident's thread. True if redirected."""
+    # The channel's opening message only repeats the card that starts the thread.
+    is_opening_message = notification.reason.startswith(CHANNEL_CARD_PREFIX)
+    if is_opening_message or not is_in_channel(notification):
         return False
     return _move(notification, _get_default_channel(notification.required_connection), attempt)
 
@@ -166,14 +168,16 @@ class ChannelClaim(NamedTuple):
 
 @transaction.atomic
 def _claim(channel_id: UUID) -> ChannelClaim | None:
-    """Lease the channel if it is still due."""
+    """Lease the task of creating this channel. Return None if it is no longer due or another worker has locked it."""
     now = database_now()
     due = get_due_channels().select_for_update(skip_locked=True, of=("self",))
     channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
     if channel is None:
         return None
+    # `may_exist` means that an unconfirmed request may have created the channel. The claim gets the value from earlier
+    # attempts. The row is then set to True, in case this worker dies after sending its own request.
     claim = ChannelClaim(channel, may_exist=channel.may_exist)
-    channel.may_exist = True  # in case this worker dies after sending its request
+    channel.may_exist = True
     channel.attempts += 1
     channel.next_attempt_at = now + LEASE_DURATION
     channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
@@ -181,7 +185,10 @@ def _claim(channel_id: UUID) -> ChannelClaim | None:
 
 
 def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
-    """Create the channel, invite the commander and save the result. `may_exist` if an earlier response was lost."""
+    """Create the incident's chat channel, invite the incident commander and save the result.
+
+    `may_exist` means that an earlier request got no response, so it may already have created the channel.
+    """
     provider = get_chat_provider(channel.connection)
     assert isinstance(provider, SupportsChannels)
     try:
@@ -198,31 +205,35 @@ def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
     )
     outcome = provider.create_channel(config, channel.name, attempt)
     if may_exist and outcome.evidence.get("error") == NAME_TAKEN:
+        # Our own earlier request may have taken the name, which counts as success.
         outcome = _reconcile(provider, config, channel, outcome)
     if outcome.kind is not OutcomeKind.SUCCEEDED:
         _save_failure(channel, outcome, may_exist)
         return
-    reference = str(outcome.evidence.get("channel") or "")
-    if not reference:
+    external_id = str(outcome.evidence.get("channel") or "")
+    if not external_id:
         _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
         return
 
     commander_id = channel.incident.commander_id
     invitee_ids = [commander_id] if commander_id else []
     members = accounts.get_linked_accounts(channel.connection, invitee_ids)
-    invitation = provider.invite_members(config, reference, list(members.values()), attempt)
+    invitation = provider.invite_members(config, external_id, list(members.values()), attempt)
     note = ""
     if invitation.kind is not OutcomeKind.SUCCEEDED:
         note = f"Could not invite the commander: {invitation.message}"
-    _save_success(channel, reference, provider.get_channel_url(config, reference), note)
+    _save_success(channel, external_id, provider.get_channel_url(config, external_id), note)
 
 
 def _reconcile(
     provider: SupportsChannels, config: ConnectionConfig, channel: IncidentChannel, name_taken: Outcome
 ) -> Outcome:
-    """Determine whether the name is taken because an earlier request, whose response was lost, succeeded."""
+    """After a "name taken" error, check whether an earlier request of ours created the channel but got no response.
+
+    Return success if so, `name_taken` if someone else created it, and an ambiguous outcome if that is unknown.
+    """
     observation = provider.find_created_channel(config, channel.name)
-    if observation.state is ObservedState.DESIRED:
+    if observation.state is ObservedState.DESIRED:  # we created it, and `readings` holds its details
         return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=dict(observation.readings))
     if observation.state is ObservedState.OTHER:  # the channel is not ours
         return name_taken
@@ -236,7 +247,10 @@ def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
 
 @transaction.atomic
 def _save_success(channel: IncidentChannel, reference: str, url: str, note: str) -> None:
-    """Store the created channel, record it on the timeline and queue its first message."""
+    """Store the created channel, record it on the timeline and queue its first message.
+
+    `reference` is the provider's ID for the channel. `note` is appended to the timeline entry.
+    """
     updated_count = _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None)
     if not updated_count:  # the lease was lost
         return
@@ -253,26 +267,29 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
     enqueue(
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
-        reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",
+        reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",  # the deduplication key
         live_kind=LiveMessageKind.INCIDENT,
         incident=incident,
         channel=reference,
     )
-    live_messages.schedule_refresh(event)  # adds the channel's link to the thread root
+    live_messages.schedule_refresh(event)  # so that the incident's existing chat messages link to the new channel
 
 
 @transaction.atomic
 def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -> None:
-    """Try the next name, schedule a retry, or give up and write the reason to the timeline."""
-    claim = _get_claim(channel)
+    """Handle a failure to create the channel: try another name, schedule a retry, or give up and record why.
+
+    `may_exist` means that one of our requests may have created the channel without confirmation.
+    """
+    leased_row = _get_claim(channel)  # a queryset that is empty once the lease is lost
     now = database_now()
     is_name_taken = outcome.evidence.get("error") == NAME_TAKEN
     if is_name_taken and channel.name_conflicts < MAX_NAME_CONFLICTS:
-        claim.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
+        # The channel's name is derived from `name_conflicts`, so the next attempt uses a new one.
+        leased_row.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
         return
 
-    # `may_exist` tracks whether one of our requests may have created the channel without confirmation.
-    if is_name_taken:
+    if is_name_taken:  # by someone else's channel
         may_exist = False
     elif outcome.kind is OutcomeKind.AMBIGUOUS:
         may_exist = True
@@ -280,10 +297,10 @@ def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -
     if outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS:
         backoff_index = min(channel.attempts, len(BACKOFF_SECONDS)) - 1
         delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
-        claim.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))
+        leased_row.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))
         return
 
-    updated_count = claim.update(may_exist=may_exist, next_attempt_at=None)
-    if updated_count:  # zero if the lease was lost
+    updated_count = leased_row.update(may_exist=may_exist, next_attempt_at=None)
+    if updated_count:
         details = {"channel": channel.name, "connection": channel.connection.name, "reason": outcome.message}
         record_event(events.CHAT_CHANNEL_FAILED, channel, details, by=SYSTEM, incident=channel.incident)

@@ -74,7 +74,7 @@ def build_declare_form(context: CommandContext) -> Form:
         FormField("externally_visible", "Visible to customers", FieldKind.CHECKBOX, required=False),
         FormField("privacy_at_risk", "Personal data or compliance is at risk", FieldKind.CHECKBOX, required=False),
     )
-    return Form(DECLARE_FORM, "Declare incident", "Declare incident", fields)
+    return Form(DECLARE_FORM, title="Declare incident", submit_label="Declare incident", fields=fields)
 
 
 def submit_declaration(person: Person, submission: FormSubmission) -> Message:
@@ -103,7 +103,7 @@ def build_update_form(context: CommandContext) -> Form:
     incident, text = context.find_incident()
     if incident:
         _require_may_post(context.person, incident)
-    next_update = NOT_SCHEDULED if incident and incident.resolved_at else "15"
+    default_minutes = NOT_SCHEDULED if incident and incident.resolved_at else "15"
     fields = (
         context.build_incident_field(incident, COMMUNICATE, active_only=False),
         FormField(
@@ -115,9 +115,11 @@ def build_update_form(context: CommandContext) -> Form:
             help=_describe_required_approvals(incident) if incident else "",
         ),
         FormField("text", "Message", FieldKind.MULTILINE, initial=text),
-        FormField("next_update_minutes", "Next update", FieldKind.SELECT, next_update, NEXT_UPDATE_OPTIONS),
+        FormField(
+            "next_update_minutes", "Next update", FieldKind.SELECT, initial=default_minutes, options=NEXT_UPDATE_OPTIONS
+        ),
     )
-    return Form(UPDATE_FORM, "Post update", "Post update", fields)
+    return Form(UPDATE_FORM, title="Post update", submit_label="Post update", fields=fields)
 
 
 def submit_update(person: Person, submission: FormSubmission) -> Message:
@@ -152,7 +154,7 @@ def build_resolve_form(context: CommandContext) -> Form:
         if incident.resolved_at:
             raise ApplicationError(f"{incident.reference} is already resolved. Nothing was changed.")
     fields = (context.build_incident_field(incident, DECLARE, active_only=True), _build_resolution_note_field(text))
-    return Form(RESOLVE_FORM, "Resolve incident", "Resolve incident", fields)
+    return Form(RESOLVE_FORM, title="Resolve incident", submit_label="Resolve incident", fields=fields)
 
 
 def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
@@ -168,7 +170,14 @@ def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
             raise
         fields = (_build_resolution_note_field(note),)
         context = {"confirmed_incident": str(incident.pk)}
-        return Form(RESOLVE_FORM, "Resolve anyway?", "Resolve anyway", fields, error.message, context)
+        return Form(
+            RESOLVE_FORM,
+            title="Resolve anyway?",
+            submit_label="Resolve anyway",
+            fields=fields,
+            text=error.message,
+            context=context,
+        )
     return _build_confirmation("Incident resolved", f"{incident.reference} was resolved.", incident)
 
 

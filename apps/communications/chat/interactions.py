@@ -36,7 +36,10 @@ MAX_FORM_NAME_LENGTH = 40  # in the audit log
 def handle_webhook(
     sender: object, *, connection: Connection, delivery: str, payload: Mapping[str, Any], **_: object
 ) -> str | DeferredReply | None:
-    """Handle a chat interaction, and return the response body if it needs one."""
+    """Handle a form submission, a button click, a slash command or a message shared from chat.
+
+    Return the response body, a callable that produces it after the commit, or None if there is nothing to reply.
+    """
     provider = get_chat_provider(connection)
     if provider is None:
         return None
@@ -45,7 +48,8 @@ def handle_webhook(
         return None
     if interaction.submission and isinstance(provider, SupportsDialogs):
         return _handle_submission(provider, connection, interaction, interaction.submission)
-    if interaction.action in buttons.VOTE_CONFIRMATIONS:
+    is_vote = interaction.action in buttons.VOTE_CONFIRMATIONS
+    if is_vote:
         buttons.handle_vote(connection, interaction, delivery)
         return None
 
@@ -58,14 +62,17 @@ def handle_webhook(
     reply = commands.run_command(connection, interaction)
     if interaction.command and isinstance(reply, Message):
         return provider.render_command_response(reply)
-    # Opening a dialog calls the provider, so it is deferred until after the commit.
+    # Any other reply needs a dialog. Opening one calls the provider, so it is deferred until after the commit.
     return partial(_open_dialog, provider, connection, interaction, reply, delivery)
 
 
 def _open_dialog(
     provider: SupportsChat, connection: Connection, interaction: ChatInteraction, dialog: Dialog, delivery: str
 ) -> str:
-    """Open the dialog and return the response body. If that fails, tell the user why and how to retry."""
+    """Open a dialog in the chat. If that fails, tell the user why and how to retry.
+
+    `delivery` is the ID of the incoming webhook. Return the body of the response to it, or "" if it needs none.
+    """
     if not isinstance(provider, SupportsDialogs):
         return provider.render_command_response(Message(f"{connection.name} does not support forms. Use the portal."))
     attempt = AttemptContext(
@@ -81,13 +88,14 @@ def _open_dialog(
         outcome = Outcome(OutcomeKind.NOT_SENT, str(error))
     if outcome.kind is OutcomeKind.SUCCEEDED:
         return ""
+
     if outcome.kind is OutcomeKind.AMBIGUOUS:
         text = f"{connection.name} did not confirm that the form opened. Nothing was changed."
     else:
         text = f"The form could not be opened. Nothing was changed. {outcome.message}"
     if interaction.command:
         return provider.render_command_response(commands.build_retry_message(text, interaction))
-    # Only the response to a command can carry a message.
+    # Only the response to a slash command can carry a message, so send a direct message instead.
     deduplication_key = f"dialog:{delivery}"[: buttons.MAX_REASON_LENGTH]
     enqueue(connection, f"{text} Try again.", reason=deduplication_key, channel=interaction.user)
     return ""

@@ -65,17 +65,16 @@ MAX_FAILURES = 20
 
 def schedule_refresh(event: Event) -> int:
     """Mark the messages that display this event's subject as due for a refresh. Return how many."""
-    is_approval_card = Q(kind=LiveMessageKind.QUESTION)
+    is_approval_card = Q(kind=LiveMessageKind.QUESTION)  # "question" is the stored name of an approval request
     subject_filter = Q()
     if event.incident_id:
         subject_filter |= Q(notification__incident=event.incident_id, kind=LiveMessageKind.INCIDENT)
-        # A coordinated rollback's card shows its progress, so any event of the incident may change it until it ends.
-        subject_filter |= is_approval_card & Q(
-            notification__incident=event.incident_id,
-            notification__approval_request__joint__isnull=False,
-            next_check_at__isnull=False,
-        )
-    if event.subject_kind == "question":  # the stored subject kind of approval requests
+        # The approval card of a coordinated rollback also shows its progress, which any incident event may change.
+        is_coordinated = Q(notification__approval_request__joint__isnull=False)
+        is_still_updating = Q(next_check_at__isnull=False)
+        is_in_incident = Q(notification__incident=event.incident_id)
+        subject_filter |= is_approval_card & is_still_updating & is_coordinated & is_in_incident
+    if event.subject_kind == "question":
         subject_filter |= is_approval_card & Q(notification__approval_request=event.subject_id)
     if not subject_filter:
         return 0
@@ -173,7 +172,7 @@ def _save_result(live_message: LiveMessage, **fields: str | int | datetime | Non
     # `next_check_at` is the lease expiry, which identifies the claim.
     updated_count = queryset.filter(next_check_at=live_message.next_check_at).update(**fields)
     if not updated_count:
-        queryset.update(content_hash="", next_check_at=database_now())
+        queryset.update(content_hash="", next_check_at=database_now())  # an empty hash matches no content
 
 
 TITLE_BY_STATE = {
@@ -196,7 +195,7 @@ class CardContent(NamedTuple):
 
 
 def build_card(notification: Notification, kind: str) -> CardContent:
-    """Return the current content of a self-updating message."""
+    """Return the current content of a self-updating chat message. A final card needs no more periodic checks."""
     if notification.update_id:  # a status update, whose text changes only if it is corrected
         return CardContent(Message(notification.text, mentions=tuple(notification.mentions)), is_final=True)
 
@@ -210,21 +209,23 @@ def build_card(notification: Notification, kind: str) -> CardContent:
 
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
     approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
-    if approval_request.joint_id:
+    if approval_request.joint_id:  # one of several requests that approve a coordinated rollback together
         return _build_group_card(approval_request, notification.required_connection)
     card = _build_approval_card(approval_request, notification.required_connection)
     return CardContent(card, is_final=approval_request.state != ApprovalState.OPEN)
 
 
 def _build_group_card(approval_request: ApprovalRequest, connection: Connection) -> CardContent:
-    """Build the card of a coordinated rollback, which shows its stages until it ends."""
+    """Build the chat card for a coordinated rollback of several environments: its approval, then its progress."""
     status = group_progress.find_status(approval_request)
     title = approval_request.decision_title
     requests = group_progress.list_decided_together(approval_request)
-    if status is None:  # its plans were updated, and the new request has its own message
-        card = Message(title=TITLE_BY_STATE["void"], text=title, buttons=build_approval_buttons(requests))
+    withdrawn_heading = TITLE_BY_STATE["void"]
+    if status is None:  # the rollback was replanned, and its new approval request has its own message
+        card = Message(title=withdrawn_heading, text=title, buttons=build_approval_buttons(requests))
         return CardContent(card, is_final=True)
 
+    # Each member is one environment's rollback. Omit the environments that this chat may not see.
     group = status.group
     visibility = group_progress.get_channel_visibility(connection, group.incident)
     visible_members = group_progress.filter_visible(status.members, visibility)
@@ -236,8 +237,8 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
         heading = group.get_state_display()
     elif is_open:
         heading = _get_open_heading(requests)
-    else:
-        heading = TITLE_BY_STATE["void"]
+    else:  # the group still needs approval, but these requests can no longer all be voted on
+        heading = withdrawn_heading
 
     lines = [f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]
     unique_facts = dict.fromkeys(_iter_approval_facts(visible_requests, is_open))
@@ -275,7 +276,10 @@ def _build_approval_card(approval_request: ApprovalRequest, connection: Connecti
 
 
 def _iter_approval_facts(requests: Sequence[ApprovalRequest], is_open: bool) -> Iterator[str]:
-    """Yield the card's lines: the incident, the required approvers and remarks while it is open, and the votes."""
+    """Yield the lines of a chat card for approval requests that are decided together.
+
+    It shows the incident and the votes. While `is_open`, it also shows who must approve and any plan warnings.
+    """
     if not requests:
         return
     first = requests[0]
@@ -288,10 +292,10 @@ def _iter_approval_facts(requests: Sequence[ApprovalRequest], is_open: bool) -> 
         deadline = format_local_time(first.organisation, earliest_deadline)
         for request in requests:
             yield f"{describe_requirement(request.rule, role_labels)} by {deadline}"
-        # Show the remarks of only the first request that has any.
+        # Show the plan warnings of only the first request that has any.
         for request in requests:
-            if remarks := list_remarks(request):
-                yield from remarks
+            if plan_warnings := list_remarks(request):
+                yield from plan_warnings
                 break
 
     for request in requests:
@@ -352,9 +356,10 @@ def build_public_card(incident: Incident) -> Message:
         label, text = MILESTONES["merged"]
         return Message(title=label, text=f"{incident.title}\n{text}")
     state = IncidentState(incident.state)
+    state_description = PHASES[state]
     return Message(
         title=str(state.label),
-        text=f"{incident.title}\n{PHASES[state]}",
+        text=f"{incident.title}\n{state_description}",
         facts=tuple(_iter_time_facts(incident)),
     )
 

@@ -68,8 +68,8 @@ def get_reference(incident: Incident, connection: Connection) -> str:
     linked = LinkedIncident.objects.filter(incident=incident, connection=connection)
     if reference := linked.values_list("reference", flat=True).first():
         return reference
-    pages = _get_delivered_pages(incident, connection)
-    if reference := pages.values_list("external_reference", flat=True).first():
+    paging_notifications = _get_delivered_pages(incident, connection)
+    if reference := paging_notifications.values_list("external_reference", flat=True).first():
         return reference
 
     # Fall back to a reference that someone entered as a playbook input.
@@ -99,6 +99,7 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     attempt = AttemptContext(
         idempotency_key=str(page.pk), attempt_id=str(uuid4()), marker=str(page.pk), reason=page.reason
     )
+    # `observe` only reads the result of the earlier trigger call. It does not page anyone again.
     trigger = ActionCall("trigger", {"summary": page.text[:MAX_SUMMARY_LENGTH]})
     provider = registry.get_provider(connection.provider)
     observation = provider.observe(credentials.load_config(connection), trigger, attempt)
