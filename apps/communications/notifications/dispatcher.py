@@ -213,12 +213,14 @@ def _get_incidents_without_thread() -> QuerySet[Incident]:
 
 @transaction.atomic
 def notify_approvers(approval_request: ApprovalRequest) -> int:
-    """Notify eligible approvers in the environments' chats and individually: subject, deadline and data loss."""
+    """Announce an approval request in the environments' chats and to each approver. Return the number queued."""
     if approval_request.state != ApprovalState.OPEN:
         return 0
-    reason = f"asked:{approval_request.joint_id or approval_request.pk}"  # one deduplication key per decision
+    # Requests that are approved together share a `joint_id`, and so one deduplication key and one announcement.
+    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
     if approval_request.joint_id and _was_sent(approval_request, reason):
         return 0
+
     incident = approval_request.incident
     requests = list_decided_together(approval_request)
     chats = _list_request_chats(requests)
@@ -227,12 +229,14 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     can_reach_approver = any(channels.list_labels(person) for person in channels.people)
     if not chats and not can_reach_approver:
         return 0
+
     message = approval_messages.ApprovalMessage(requests)
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     queued_count = 0
     for chat in chats:
         visibility = FULL_VISIBILITY
-        if incident and message.status:  # a coordinated rollback may include environments that this chat cannot see
+        is_coordinated_rollback = bool(message.status)
+        if incident and is_coordinated_rollback:  # it may include environments that this chat cannot see
             visibility = get_channel_visibility(chat, incident)
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
         queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, **related)
@@ -276,24 +280,28 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
 
 @transaction.atomic
 def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
-    """Remind pending approvers in chat and individually, each once per round of reminders.
+    """Remind pending approvers in chat and individually, and return the number of notifications queued.
 
-    A joint approval records several events per round, and each may add recipients, unless it is only being replayed.
+    Requests that are approved together (a joint approval) each record a reminder event. Events close in time form one
+    round, in which each person is reminded once. A later event of the round may add recipients, unless `is_replay`
+    says that the recovery sweep is only repeating it.
     """
     if approval_request.state != ApprovalState.OPEN:
         return 0
     requests = list_decided_together(approval_request)
     incident = approval_request.incident
-    reason = f"asked-again:{approval_messages.get_reminder_round(requests, event)}"
+    reason = f"asked-again:{approval_messages.get_reminder_round(requests, event)}"  # the deduplication key
     may_add_recipients = approval_request.joint_id and not is_replay
     if not may_add_recipients and _was_sent(approval_request, reason):
         return 0
+
     deadline = approval_messages.format_deadline(requests)
-    approvers, missing = _select_reminded(approval_request, requests, event)
+    approvers, missing_roles = _select_reminded(approval_request, requests, event)
     subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
-    body = f"{subject}\nWaiting for {missing} to approve or reject by {deadline}. Sent by {event.actor_name}."
+    body = f"{subject}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     text = f"{body}\n{get_request_url(approval_request)}"
+
     queued_count = 0
     for chat in _list_request_chats(requests):
         queued_count += post_and_mention(
@@ -323,7 +331,11 @@ class ReminderRecipients(NamedTuple):
 def _select_reminded(
     approval_request: ApprovalRequest, requests: Sequence[ApprovalRequest], event: Event
 ) -> ReminderRecipients:
-    """Return whom to remind. A reminder for all open slots covers a whole joint approval."""
+    """Return whom to remind, and a description of the roles whose votes are missing.
+
+    `requests` are approved together with `approval_request`. If a user sent the reminder for all its missing votes
+    (open slots), it goes to the approvers of all those requests.
+    """
     reminder = events.ReminderDetails.parse(event.details)
     slots = list(approval_request.slots.filter(position__in=reminder.slot_positions))
     is_manual_joint_reminder = approval_request.joint_id and event.actor_id
@@ -336,7 +348,7 @@ def _select_reminded(
 
 
 def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None = None) -> list[str]:
-    """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
+    """Describe the chats and personal channels that a reminder would use, for all missing votes or one `position`."""
     requests = list_decided_together(approval_request)
     chat_labels = []
     for chat in _list_request_chats(requests):
@@ -412,6 +424,7 @@ def _on_incident_merged(event: Event) -> int:
     duplicate = event.incident
     if duplicate is None:
         return 0
+    # The chats that have a thread for the incident are those in which its status card was posted.
     incident_cards = duplicate.notifications.filter(live_message__kind=LiveMessageKind.INCIDENT)
     text = f"{event.text}\n{settings.BASE_URL}{duplicate.get_absolute_url()}"
     queued_count = notify_pagers_of_change(event)

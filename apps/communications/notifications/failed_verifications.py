@@ -26,6 +26,7 @@ from apps.detection.one_click_rollback import may_roll_back
 def notify_of_failure(failure: VerificationFailure) -> int:
     """Queue the messages, once per failure, and return how many are new.
 
+    Recipients are the users on call and the deployment's authors. If none of them can act, more are added.
     In production, the first user on call is also phoned, and their quiet hours are overridden.
     """
     if dispatcher.is_muted():
@@ -36,7 +37,7 @@ def notify_of_failure(failure: VerificationFailure) -> int:
     on_call = _filter_authorised([duty.person for duty in duties], environment)
     recipients = _filter_authorised([*on_call, *list_authors(deployment)], environment)
     channels = _add_fallback_recipients(recipients, environment)
-    reason = f"verification-failed:{failure.event_id}"
+    reason = f"verification-failed:{failure.event_id}"  # the deduplication key
     body = f"{failure.title}.\n{failure.summary}\nReview it and roll back if needed."
     chat_text = f"{body}\n{settings.BASE_URL}{failure.path}"
     queued_count = 0
@@ -59,6 +60,7 @@ def _add_fallback_recipients(recipients: list[Person], environment: Environment)
     """Widen the recipients until one is reachable and may roll back: first to proposers, then to administrators."""
     channels = RecipientChannels(recipients, environment, environment.organisation_id)
     for permission in (PROPOSE, ADMINISTER):
+        # `list_labels` names the person's notification channels, so it is empty if they cannot be reached.
         if any(channels.list_labels(person) and may_roll_back(person, environment) for person in channels.people):
             break
         roles = list_roles_with_permission(environment.organisation_id, permission, environment)

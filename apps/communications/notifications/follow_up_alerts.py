@@ -34,6 +34,7 @@ def queue_warnings() -> int:
 
 
 def _queue_warning(stage: FollowUpStage) -> int:
+    """Warn the incident's chat that follow-up checks after a rollback did not pass. Return the number queued."""
     run = stage.rollback
     chat = get_incident_chat(run.incident, run.organisation_id)
     if chat is None:
@@ -41,8 +42,8 @@ def _queue_warning(stage: FollowUpStage) -> int:
     link = settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])
     headline = f"{run.service.slug} {WARNING_BY_STATE[StageState(stage.state)]} after {run.reference}."
     lines = [headline, stage.message, link]
-    reason = f"not-well:{stage.pk}"
-    if run.group:  # one warning of each kind, however many members share the problem
+    reason = f"not-well:{stage.pk}"  # the deduplication key
+    if run.group:  # a coordinated rollback gets one warning of each kind, however many of its runs have the problem
         reason = f"not-well:{run.group_id}:{stage.state}"
         group_url = settings.BASE_URL + run.group.get_absolute_url()
         lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")

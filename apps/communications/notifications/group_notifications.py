@@ -46,8 +46,10 @@ def announce_groups() -> int:
 
 
 def _announce_group(group: RollbackGroup) -> int:
+    """Announce a coordinated rollback's start and end, unless this process already has. Return the number queued."""
     queued_count = 0
-    if group.current_stage and ("started", group.pk) not in HANDLED_PHASES:
+    has_started = group.current_stage > 0
+    if has_started and ("started", group.pk) not in HANDLED_PHASES:
         queued_count += _announce_start(group)
         HANDLED_PHASES.add(("started", group.pk))
     if group.finished_at and ("ended", group.pk) not in HANDLED_PHASES:
@@ -99,7 +101,10 @@ def _announce_end(group: RollbackGroup) -> int:
 
 
 def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str, people: Iterable[Person] = ()) -> int:
-    """Post in the chats of the incident and of every member, and send `people` a direct message."""
+    """Post about a coordinated rollback in the chats of its incident and its environments, and message `people`.
+
+    `render` builds the text for what a reader may see, and `reason` is the deduplication key.
+    """
     incident = status.group.incident
     url = settings.BASE_URL + status.group.get_absolute_url()
     environment_ids = [member.environment_id for member in status.members]

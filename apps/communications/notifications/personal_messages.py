@@ -32,6 +32,7 @@ class RecipientChannels:
     """The notification channels of a group of people for one subject, loaded in bulk."""
 
     def __init__(self, people: Iterable[Person], subject: object, organisation_id: UUID) -> None:
+        """Load how each person can be reached. `subject`, such as an incident, selects whose connections to use."""
         self.people = list(people)
         self.has_email_backend = is_email_configured()
         self.email_connection: Connection | None = None
@@ -93,6 +94,7 @@ def notify_people(
     `text` may be a function of the recipient. `urgent_ids` holds the ids of people whose quiet hours are overridden,
     and `phone_alert_ids` those who also get an SMS and a call. Chat messages are queued by `post_and_mention`.
     `requests_by_person` names the approval request that each person's notifications belong to.
+    `reason` is the deduplication key.
     """
     queued_count = 0
     for person in channels.people:

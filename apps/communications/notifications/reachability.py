@@ -37,9 +37,10 @@ class UnreachableApprovers:
 def get_pending_approvers(
     approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
 ) -> dict[Person, frozenset[str]]:
-    """Map the people who can still vote to their roles.
+    """Map the people who can still vote to the roles in which they can.
 
-    `slot_roles` lists the roles of each slot and overrides the open slots, e.g. for a request not yet created.
+    `slot_roles` has the accepted roles for each required vote (slot). It replaces the request's own open slots, for
+    example to preview a request that is not yet created.
     """
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     if not roles_by_slot:
@@ -112,7 +113,10 @@ def _list_missing_approvers(
     reachable: Mapping[Person, frozenset[str]],
     roles_by_slot: Sequence[Sequence[str]],
 ) -> list[Person]:
-    """Return the unreachable approvers who could fill a slot that the reachable ones cannot. Both map to held roles."""
+    """Return the unreachable approvers who are needed for a required vote (slot) that no reachable one can cast.
+
+    `approvers` and its subset `reachable` map each person to their roles.
+    """
     reachable_ids_by_slot = [_list_matching_ids(reachable, roles) for roles in roles_by_slot]
     uncovered_slots = [roles_by_slot[index] for index in find_unfillable_slots(reachable_ids_by_slot)]
     missing_approvers = []

@@ -93,7 +93,7 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
 
 
 def _drop_repeated(routes: list[Route]) -> list[Route]:
-    """Where several affected services have the same rule, keep one, so that its destination is notified once."""
+    """Drop each service's notification rule that repeats another service's, so its destination is notified once."""
     first_service_ids: dict[Hashable, UUID] = {}
     distinct_routes = []
     for route in routes:
@@ -107,11 +107,14 @@ def _drop_repeated(routes: list[Route]) -> list[Route]:
 
 
 def _should_send_now(route: Route, update: Update) -> bool:
-    """Apply the route's timing. A route that received an earlier update always receives the resolution."""
+    """Return whether a notification rule (route) sends this update automatically, given its timing.
+
+    A route that received an earlier update always receives the resolution.
+    """
     if update.phase == IncidentState.RESOLVED:
         earlier = Notification.objects.filter(build_incident_filter(update.incident_id), route=route)
         return earlier.exists() or route.timing == RouteTiming.AT_ONCE
-    if route.timing == RouteTiming.ASSESSED:
+    if route.timing == RouteTiming.ASSESSED:  # only once the cause is identified
         return update.phase not in UNASSESSED_STATES
     return route.timing == RouteTiming.AT_ONCE
 
@@ -158,6 +161,7 @@ def _queue_for_route(route: Route, update: Update) -> int:
     queued_count = 0
     for incident in list_target_incidents(update, route.connection):  # may include merged duplicates
         fields["incident"] = incident
+        # `reason` is the deduplication key, so a copy for a merged duplicate needs its own.
         suffix = "" if incident == update.incident else f":{incident.number}"
         reason = f"update:{update.pk}:{route.pk}{suffix}"
         queued_count += enqueue(route.connection, text, reason=reason, subject=subject, **fields)
@@ -197,7 +201,7 @@ def _resolve_status_page_entries(update: Update) -> int:
                 incident=update.incident,
                 update=update,
                 subject=update.incident.title,
-                channel=entry.reference,
+                channel=entry.reference,  # for a status page, this field identifies the entry to update
             )
     return queued_count
 
@@ -233,6 +237,7 @@ def create_route(
     if audience not in Visibility.values:
         raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
     if timing not in RouteTiming.values:
+        # "moment" is the name under which errors report the timing field.
         raise InvalidInputError(f"Timing must be one of: {', '.join(RouteTiming.values)}.", field="moment")
     provider = registry.get_provider(connection.provider)
     if get_call_builder(provider) is None:

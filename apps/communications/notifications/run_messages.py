@@ -49,10 +49,12 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
         return None
     subject = f"Action needed: {run.approval_request.title}"
     lines = [subject]
+    # A toggle is something that the run has switched on and not yet off again, such as a maintenance page.
     for toggle in list_active_toggles(run, plan, steps):
         impact = VISITOR_IMPACT.get(toggle.name, "")
         lines.append(f"“{toggle.name}” is on. {impact}".strip())
-    available_options = [option.label for option in list_options(run, failure.step, None) if not option.why_not]
+    operator_options = list_options(run, failure.step, None)
+    available_options = [option.label for option in operator_options if not option.why_not]  # no reason against it
     lines += [line for line in failure.lines if line]
     if failure.connection_url:
         lines.append(f"Connection: {settings.BASE_URL}{failure.connection_url}")

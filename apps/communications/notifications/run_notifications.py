@@ -72,7 +72,10 @@ def _announce_unhandled(recent_runs: QuerySet[Rollback], phase: str, format_text
 
 
 def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
-    """Post the phase's message in each chat that has not received it, and notify users of a failure directly."""
+    """Announce that runs have started or ended (`phase`), and return the number of notifications queued.
+
+    Each chat gets the message once. If a run failed, its requester and the incident commander are notified too.
+    """
     reasons = {run: f"{phase}:{run.pk}" for run in runs}  # deduplication keys
     existing_notifications = Notification.objects.filter(
         organisation__in={run.organisation_id for run in runs}, reason__in=reasons.values()
@@ -87,7 +90,7 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
         if not unnotified_chats and not people:
             continue
         if phase == "ended" and _has_announced_own_end(run):
-            continue
+            continue  # the playbook's own final steps have already posted in chat
 
         text = format_text(run)
         for chat in unnotified_chats:

@@ -38,11 +38,11 @@ def _report_organisation(organisation_id: UUID) -> int:
     runners = outages.claim_outages(organisation_id)
     if not runners:  # another worker reported them
         return 0
-    reason = f"runner-outage:{new_id()}"
+    reason = f"runner-outage:{new_id()}"  # the deduplication key, which is unique to this report
     link = reverse("providers:runners")
     for chat, affected_runners in _group_by_chat(runners).items():
         enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason)
-    channels = RecipientChannels(list_administrators(organisation_id), None, organisation_id)
+    channels = RecipientChannels(list_administrators(organisation_id), subject=None, organisation_id=organisation_id)
     subject = (
         f"Runner “{runners[0]}” is unavailable" if len(runners) == 1 else f"{len(runners)} runners are unavailable"
     )

@@ -31,7 +31,7 @@ def list_connections(role: str, subject: object, organisation_id: UUID) -> list[
     else:
         scoped_links = environment_links
     connections = list(Connection.objects.filter(pk__in=scoped_links.values("connection")).order_by("pk"))
-    if connections or not scope:
+    if connections or not scope:  # an empty scope has already searched the whole organisation
         return connections
 
     if isinstance(subject, Incident):

@@ -98,16 +98,20 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
     if problems := provider.validate_action(call):
         return _build_rejecting_method(problems[0])
 
+    # A retry first looks for an earlier delivery (`find_existing`), unless sending twice is harmless.
     send = partial(provider.apply, config, call)
     if is_email_provider(provider.slug):  # duplicate emails share a Message-ID, and a duplicate is better than a delay
         return SendMethod(send)
     if provider.action(call.action).idempotency_class is IdempotencyClass.KEYED:
-        return SendMethod(send)
+        return SendMethod(send)  # the provider deduplicates by idempotency key
     return SendMethod(send, find_existing=partial(provider.observe, config, call))
 
 
 def _get_phone_method(provider: Provider, notification: Notification) -> SendMethod:
-    """Return the method for an SMS or call, unless it is no longer needed. Prefers a duplicate to a miss."""
+    """Return how to send an SMS or a call, or a method that rejects it if it is no longer needed.
+
+    An unconfirmed delivery is retried up to a limit, because a duplicate is better than a missed alert.
+    """
     approval_request = notification.approval_request
     if approval_request is not None:
         is_closed = approval_request.state != ApprovalState.OPEN
@@ -150,7 +154,7 @@ def _build_rejecting_method(reason: str) -> SendMethod:
 def _build_content(notification: Notification, get_thread: Callable[[Notification, Incident], str]) -> MessageContent:
     """Build the message content. `get_thread` returns the external reference that an update is attached to."""
     if notification.reason.startswith(CORRECTION_PREFIX) and notification.incident:
-        # An internal message with an unresolved phase becomes a note on the pager's incident.
+        # A correction is sent as an internal, unresolved message, which becomes a note on the pager's incident.
         thread = get_thread(notification, notification.incident)
         return MessageContent(
             notification.text, phase=IncidentState.INVESTIGATING, thread=thread, audience=Visibility.INTERNAL
@@ -241,9 +245,10 @@ def _post_chat_message(
 def _find_chat_message(
     provider: SupportsChat, config: ConnectionConfig, notification: Notification, attempt: AttemptContext
 ) -> Observation:
-    """Look for a message that an earlier attempt posted. If it exists, add its permalink as the `page` reading."""
+    """Look for a message that an earlier attempt posted. If it exists, add its permalink to the result as "page"."""
     observation = provider.find_message(config, _build_chat_message(notification), attempt)
-    if observation.state is not ObservedState.DESIRED:
+    was_posted = observation.state is ObservedState.DESIRED
+    if not was_posted:
         return observation
     thread_url = _fetch_thread_url(provider, config, notification, observation.readings)
     return replace(observation, readings={**observation.readings, "page": thread_url})
@@ -256,7 +261,7 @@ def _fetch_thread_url(
     if not isinstance(provider, SupportsChannels) or not incident_channels.is_thread_root(notification):
         return ""
     channel = evidence.get("channel") or notification.channel
-    message_id = evidence.get("ts", "")
+    message_id = evidence.get("ts", "")  # `evidence` describes the posted message; "ts" is Slack's name for its ID
     try:
         return provider.fetch_permalink(config, channel, message_id)
     except ProviderError as error:
@@ -267,7 +272,7 @@ def _fetch_thread_url(
 def _build_chat_message(notification: Notification) -> Message:
     """Build the chat message. Messages about an incident are replies in its thread, except in its own channel."""
     live_kind = LiveMessage.objects.filter(notification=notification).values_list("kind", flat=True).first()
-    if live_kind:
+    if live_kind:  # a card that is edited as the status of its incident or approval request changes
         message = live_messages.build_card(notification, live_kind).message
     else:
         message = Message(notification.text, mentions=tuple(notification.mentions))
@@ -276,6 +281,7 @@ def _build_chat_message(notification: Notification) -> Message:
     is_thread_root = live_kind == LiveMessageKind.INCIDENT and not is_status_update
     is_top_level = is_thread_root or not notification.incident_id or incident_channels.is_in_channel(notification)
     thread = "" if is_top_level else _get_thread_reference(notification)
+    # `broadcast` also shows a thread reply in the channel.
     return replace(message, channel=notification.channel, thread=thread, broadcast=not is_status_update)
 
 
