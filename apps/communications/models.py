@@ -113,7 +113,7 @@ class PendingUpdate(OrganisationRow):
     def content(self) -> bytes:
         """The bytes being approved: incident, audience, phase, next update interval and text.
 
-        PostgreSQL builds the same string.
+        PostgreSQL builds the same string, so any change to this format must also be made in the database.
         """
         minutes = "" if self.next_update_minutes is None else str(self.next_update_minutes)
         return "\n".join((str(self.incident_id), self.audience, self.phase, minutes, self.text)).encode()

@@ -58,11 +58,12 @@ PLANNING_MESSAGE = Message(
 def build_first_form(context: CommandContext) -> Form:
     """Return the proposal form or, if the incident is not clear from the command, a form that asks for it."""
     may_in_any_scope(context.person, PROPOSE).raise_if_denied()
-    incident, version = context.find_incident()
+    incident, version = context.find_incident()  # the command's remaining text is the version to roll back to
     if incident:
         return build_proposal_form(context.person, incident, {"target": version})
-    incident_field = context.build_incident_field(None, PROPOSE, active_only=True)
-    return Form(INCIDENT_FORM, TITLE, "Next", (incident_field,), context={"target": version[:MAX_TARGET_LENGTH]})
+    incident_field = context.build_incident_field(selected=None, permission=PROPOSE, active_only=True)
+    form_context = {"target": version[:MAX_TARGET_LENGTH]}
+    return Form(INCIDENT_FORM, title=TITLE, submit_label="Next", fields=(incident_field,), context=form_context)
 
 
 def submit_incident(person: Person, submission: FormSubmission) -> Form:
@@ -72,10 +73,11 @@ def submit_incident(person: Person, submission: FormSubmission) -> Form:
 
 
 def build_proposal_form(person: Person, incident: Incident, values: Mapping[str, str], notice: str = "") -> Form:
-    """Return the form with `values` filled in and the selected playbook's inputs. Calls no provider."""
+    """Return the chat form for proposing a rollback, with the selected playbook's inputs and `values` filled in."""
     playbooks = _list_playbooks(person, incident)
     playbooks_by_slug = {playbook.slug: (playbook, definition) for playbook, definition in playbooks}
-    selected, definition = playbooks_by_slug.get(values.get("playbook", ""), playbooks[0])
+    default_option = playbooks[0]
+    selected, definition = playbooks_by_slug.get(values.get("playbook", ""), default_option)
 
     # The selected playbook comes first, so that truncation cannot drop it.
     options = [(selected.slug, selected.name)]
@@ -96,13 +98,14 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     )
     introduction = "\n".join(line for line in lines if line)
     form_context = {"incident": str(incident.pk), "playbook": selected.slug}
-    return Form(PROPOSAL_FORM, TITLE, TITLE, fields, introduction, form_context)
+    return Form(PROPOSAL_FORM, title=TITLE, submit_label=TITLE, fields=fields, text=introduction, context=form_context)
 
 
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
-    """Validate the proposal, or show the form again if the selected playbook has inputs that it did not include."""
+    """Validate the proposal, or show the form again if the user switched to a playbook that has its own inputs."""
     incident, playbook, definition = _resolve_selection(person, submission)
-    if definition.inputs and playbook.slug != submission.context.get("playbook"):
+    initial_playbook_slug = submission.context.get("playbook")
+    if definition.inputs and playbook.slug != initial_playbook_slug:
         notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
         return build_proposal_form(person, incident, submission.values, notice)
     proposals.validate_inputs(definition, _read_inputs(definition, submission.values))
@@ -110,9 +113,12 @@ def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
 
 
 def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[ProposalInput, PlanDraft]:
-    """Build the plan. Calls providers, so it must run outside a transaction. Raises ApplicationError."""
+    """Plan the rollback that a chat form proposes. Raises ApplicationError.
+
+    This calls external services, so it must run outside a transaction.
+    """
     incident, playbook, definition = _resolve_selection(person, submission)
-    incident.environment = host_polling.poll_now(incident.environment)
+    incident.environment = host_polling.poll_now(incident.environment)  # refreshes which release is live
     assert playbook.published is not None
     return proposals.prepare(
         incident,
@@ -129,7 +135,7 @@ def _list_playbooks(person: Person, incident: Incident) -> PlaybookOptions:
     may_propose(person, incident.environment).raise_if_denied()
     if incident.resolved_at:
         raise ApplicationError(f"{incident.reference} is resolved. Reopen it or declare a new incident to roll back.")
-    if playbooks := list_available(incident, "rollback"):
+    if playbooks := list_available(incident, kind="rollback"):
         return playbooks
     raise ApplicationError(f"No published playbook can run with the connections of {incident.environment}.")
 
@@ -155,10 +161,11 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     environment = incident.environment
     visibility = get_release_visibility(person)
     all_targets = candidates.list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
-    # The live release is a valid target only if returning to it undoes a rollout.
-    selectable_targets = [target for target in all_targets if target.undoes_rollout or not target.is_live]
-    targets = selectable_targets[:MAX_OPTIONS]
+    # Offer the live release only if an upgrade from it is stuck, because rolling back to it undoes that upgrade.
+    targets = [target for target in all_targets if target.undoes_rollout or not target.is_live]
+    targets = targets[:MAX_OPTIONS]
 
+    # Preselect the requested release or, without a request, the first one that is eligible as a default.
     requested = values.get("target", "")  # a deployment ID or a version
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
@@ -168,7 +175,8 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     live_version = environment.live.version if environment.live else "unknown"
     target_help = f"Last known live release: {live_version}. Defaults to the latest healthy release before it."
     field = FormField("target", "Roll back to", required=False, help=target_help)
-    if requested and len(matches) != 1:  # not listed or ambiguous: keep the text, which planning resolves
+    if requested and len(matches) != 1:
+        # The release is unlisted or ambiguous, so show a text field. The planner looks it up after submission.
         yield replace(field, initial=requested)
     elif targets:
         options = tuple((str(target.deployment.pk), _format_target(target)) for target in targets)

@@ -72,11 +72,12 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
     buttons = list(card.buttons)
 
     rollback = Rollback.objects.visible_to(person).filter(incident=incident).order_by("-proposed_at").first()
-    stages = []
-    if rollback and rollback.group:
+    stage_lines = []
+    if rollback and rollback.group:  # part of a coordinated rollback, so describe the whole group
         group = rollback.group
         facts.append(f"Rollback: {group.reference}, {group.get_state_display()}")
-        stages = group_progress.describe_stages(group_progress.load_status(group), get_internal_visibility(person))
+        group_status = group_progress.load_status(group)
+        stage_lines = group_progress.describe_stages(group_status, get_internal_visibility(person))
         buttons.append(build_link_button("View rollback", group.get_absolute_url()))
     elif rollback:
         facts.append(f"Rollback: {rollback.reference}, {rollback.get_state_display()}")
@@ -87,7 +88,7 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
     if not incident.resolved_at and may_propose(person, incident.environment):
         buttons.append(build_command_button("Propose rollback", f"propose {incident.reference}"))
 
-    text = "\n".join([card.text, *stages]) + _describe_latest_update(incident, Visibility.INTERNAL)
+    text = "\n".join([card.text, *stage_lines]) + _describe_latest_update(incident, Visibility.INTERNAL)
     return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))
 
 

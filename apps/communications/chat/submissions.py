@@ -65,7 +65,8 @@ SUBMIT_FUNCTIONS: dict[str, Callable[[Person, FormSubmission], Dialog]] = {
 def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) -> Dialog:
     """Apply a submitted form and return the dialog to show next. Raises ApplicationError.
 
-    A repeated submission of a completed dialog returns the first result. The unique row makes a concurrent one wait.
+    Submitting the same dialog again returns the first result. A unique constraint on `ChatSubmission` makes a
+    concurrent duplicate wait for that result.
     """
     submission = interaction.submission
     assert submission is not None
@@ -86,10 +87,12 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     submit_form = SUBMIT_FUNCTIONS[submission.form]
     with timezone.override(get_person_time_zone(by)):
         dialog = submit_form(by, submission)
-    if not isinstance(dialog, Message):  # the dialog continues with another form
+    if not isinstance(dialog, Message):
+        # The dialog continues with another form, whose submission must not be treated as a duplicate.
         stored.delete()
         return dialog
 
+    # The user must confirm any approval request that the form just created, if it affects production.
     created_requests = ApprovalRequest.objects.filter(
         requester=by, state=ApprovalState.OPEN, requested_at__gte=submitted_at
     )
@@ -133,7 +136,10 @@ def delete_expired() -> int:
 
 @transaction.atomic
 def _claim(submission_id: UUID) -> ChatSubmission | None:
-    """Lease the proposal if it is still due. The lease expiry also identifies the claim."""
+    """Lease a submission to this worker, or return None if it is locked or no longer due.
+
+    `next_attempt_at` becomes the lease expiry. Later writes compare it to detect that another worker has taken over.
+    """
     now = database_now()
     due = get_due_submissions().select_for_update(skip_locked=True, of=("self",))
     stored = due.select_related("connection", "person__user", "person__organisation").filter(pk=submission_id).first()
@@ -163,6 +169,7 @@ def _get_claim(stored: ChatSubmission) -> QuerySet[ChatSubmission]:
 @transaction.atomic
 def _save_proposal(stored: ChatSubmission, proposal_input: ProposalInput, draft: PlanDraft) -> Message | None:
     """Propose the planned rollback and notify the user. Return the confirmation, or None if the lease was lost."""
+    # Mark the submission as processed. The row matches only while this worker holds its lease.
     updated_count = _get_claim(stored).update(next_attempt_at=None, pending={})
     if not updated_count:
         return None
@@ -180,11 +187,12 @@ def _save_proposal(stored: ChatSubmission, proposal_input: ProposalInput, draft:
 def _report_planning_error(
     stored: ChatSubmission, submission: FormSubmission, error: ApplicationError
 ) -> Dialog | None:
-    """Notify the user and return the form to show again, or None if the lease was lost."""
+    """Tell the user that planning failed and return the form to show again, or None if another worker took over."""
     notice = f"The rollback was not proposed. {error.message}"
     dialog = _rebuild_form(stored.person, submission, notice)
     with transaction.atomic():
-        deleted_count, _ = _get_claim(stored).delete()  # allows the dialog to be submitted again
+        # The row matches only while this worker holds its lease. Deleting it lets the user submit the dialog again.
+        deleted_count, _ = _get_claim(stored).delete()
         if not deleted_count:
             return None
         _send_direct_message(stored, "\n".join([notice, *_list_entered_values(dialog)]))
@@ -192,7 +200,7 @@ def _report_planning_error(
 
 
 def _ask_for_confirmation(approval_request: ApprovalRequest, message: Message) -> Message:
-    """Require confirmation of a request that affects production, and return the message with a link to give it."""
+    """If the request affects production, block it until its requester confirms, and add a button to `message`."""
     if not affects_production(approval_request):
         return message
     require_confirmation(approval_request)
@@ -210,7 +218,7 @@ def _rebuild_form(person: Person, submission: FormSubmission, notice: str) -> Di
 
 
 def _list_entered_values(dialog: Dialog) -> list[str]:
-    """Return a "label: value" line per filled field, for a user who has already closed the form."""
+    """Return a "label: value" line per prefilled field, so that a user who closed the form can recover their input."""
     if not isinstance(dialog, Form):
         return []
     lines = []
@@ -227,7 +235,10 @@ def _send_direct_message(stored: ChatSubmission, text: str) -> None:
 
 
 def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
-    """Show the result in the dialog. A failure is only logged: the dialog may be closed, and a message is queued."""
+    """Show the result in the chat dialog.
+
+    A failure is only logged, because the user may have closed the dialog and also gets the result by direct message.
+    """
     provider = get_chat_provider(stored.connection)
     if not isinstance(provider, SupportsDialogs):
         return

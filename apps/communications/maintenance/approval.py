@@ -73,7 +73,7 @@ def request_approval(
         subject=maintenance or organisation,
         requester=by,
         content=content,
-        environment=components[0].environment,  # a request has a single scope
+        environment=components[0].environment,  # a request can have only one environment, so use the first
         rule_reason=policy_decision.explanation[:MAX_TEXT_LENGTH],
         **policy_decision.as_request_kwargs(),
     )

@@ -39,7 +39,7 @@ def announce(
     If external updates require approval, return the approval request and publish nothing yet. An identical announcement
     for the same components returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
     """
-    lock_rules_shared(organisation.pk)
+    lock_rules_shared(organisation.pk)  # blocks changes to the approval rules until commit
     # Lock the organisation so that concurrent identical announcements are deduplicated.
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     cleaned, components = _validate_announcement(organisation, announcement, by=by)
@@ -61,7 +61,7 @@ def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principa
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the maintenance was cancelled or has ended.
     """
-    lock_rules_shared(maintenance.organisation_id)
+    lock_rules_shared(maintenance.organisation_id)  # blocks changes to the approval rules until commit
     maintenance = _lock(maintenance)
     cleaned, components = _validate_announcement(maintenance.organisation, announcement, by=by)
     _require_not_ended(maintenance)

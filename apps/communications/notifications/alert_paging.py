@@ -52,7 +52,10 @@ def page_for_new_alerts() -> int:
 
 @transaction.atomic
 def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
-    """Queue one page for the alerts, leaving out those that resolved before it was due."""
+    """Page responders once for an incident's alerts that share a due time. Return the number of messages queued.
+
+    The most severe alert supplies the text. Alerts that resolved before the due time are ignored.
+    """
     incident_id, due_at = due_page
     assert due_at is not None
     alerts = Alert.objects.filter(incident=incident_id, page_due_at=due_at)
@@ -70,10 +73,11 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
             severity=worst.rule.severity,
             title=format_title(worst.title, relevant.count()),
             description=f"Alert from {worst.connection.name} in {worst.incident.reference}: {worst.incident.title}",
-            reason=f"alarm:{incident_id}:{due_at.timestamp():.6f}",
+            reason=f"alarm:{incident_id}:{due_at.timestamp():.6f}",  # the deduplication key
         )
 
-    # A webhook delivery may have locked some rows. They are cleared next time, and the outbox deduplicates the page.
+    # Mark the alerts as handled. Rows locked by an incoming webhook stay due until the next run, whose repeated page is
+    # dropped as a duplicate.
     unlocked = alerts.order_by().select_for_update(skip_locked=True, no_key=True)
     paged_at = due_at if worst else F("paged_at")  # unchanged if there was nothing to page for
     Alert.objects.filter(pk__in=unlocked.values("pk")).update(page_due_at=None, paged_at=paged_at)
@@ -86,7 +90,7 @@ def _queue_alert_notifications(detection: IncidentDetection) -> int:
         severity=detection.severity,
         title=detection.incident.title,
         description=detection.description,
-        reason=f"alarm:{detection.pk}:{detection.severity}",
+        reason=f"alarm:{detection.pk}:{detection.severity}",  # deduplication key: one page per detection and severity
     )
 
 

@@ -31,8 +31,10 @@ class ApprovalMessage:
     """The first message about requests that are decided together. Rendering it for a reader runs no queries."""
 
     def __init__(self, requests: Sequence[ApprovalRequest]) -> None:
+        """Load the data for a message about one approval request, or several that are decided jointly."""
         self.requests = requests
         first = requests[0]  # the requests share their organisation, joint approval and title
+        # The progress of the coordinated rollback that joint requests approve.
         self.status = group_progress.find_status(first) if first.joint_id else None
         self.role_names = get_role_names(first.organisation_id)
         self.code_changes = {request: find_fetched_changes(request) for request in requests}
@@ -104,7 +106,10 @@ def list_roles(requests: Iterable[ApprovalRequest]) -> set[str]:
 def assign_approvers(
     requests: Iterable[ApprovalRequest], slot_roles: Sequence[Sequence[str]] | None = None
 ) -> dict[Person, ApprovalRequest]:
-    """Map each pending approver to the first request that needs them, optionally only for slots with these roles."""
+    """Map each person who can still vote to the first request that needs their vote.
+
+    `slot_roles` lists the eligible roles for each required vote. It defaults to each request's outstanding votes.
+    """
     requests_by_person: dict[Person, ApprovalRequest] = {}
     for request in requests:
         for person in get_pending_approvers(request, slot_roles):
@@ -113,10 +118,10 @@ def assign_approvers(
 
 
 def get_reminder_round(requests: Sequence[ApprovalRequest], event: Event) -> UUID:
-    """Return the ID of the event that began this round of reminders.
+    """Return the ID of the first reminder event in the burst ("round") that `event` belongs to.
 
-    A lapsed vote records a reminder for each request of a joint approval. Reminders within MIN_REMINDER_INTERVAL of
-    the first one count as the same round.
+    When several requests are decided together, one lapsed vote records a reminder for each of them. A round consists of
+    a reminder and all those that follow within MIN_REMINDER_INTERVAL.
     """
     if len(requests) == 1:
         return event.pk

@@ -49,7 +49,7 @@ class ChannelUse(NamedTuple):
 
 
 def get_channel_inventory(person: Principal) -> list[Channel]:
-    """Return the channels and their purposes, sorted by name and limited to the scopes that `person` can see."""
+    """Return the channels that `person` can see, sorted by name. Each lists its distinct purposes in `carries`."""
     channels_by_key: dict[tuple[str, str], Channel] = {}
     seen_purposes = set()
     for name, connection_name, purpose in _iter_channel_uses(person):
@@ -67,7 +67,7 @@ def _get_sort_key(channel: Channel) -> tuple[str, str]:
 
 
 def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
-    """Yield every source of messages: environment connections, playbooks and notification rules."""
+    """Yield a channel and its purpose for each environment connection, playbook message and notification route."""
     environment_links = filter_visible_to(EnvironmentConnection.objects.filter(role__in=PURPOSE_BY_ROLE), person)
     ordered_links = environment_links.order_by("environment__service__name", "pk")
     link_rows = list(ordered_links.values_list("connection", "role", "environment__service__name", "environment__name"))
@@ -83,7 +83,7 @@ def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
         if role == "chat":
             chats.add(connection)
 
-    # Playbooks name a role, not a connection, so their channels can be attributed only if there is a single chat.
+    # A playbook does not say which chat connection it posts to, so list its channels only if there is just one.
     if len(chats) == 1:
         (chat,) = chats
         default_name = _get_default_channel_name(chat)

@@ -17,8 +17,9 @@ from apps.timeline.models import Event
 
 @transaction.atomic
 def apply_update_correction(event: Event) -> int:
-    """Replace a corrected update's text in its chat messages and unsent notifications. Return how many changed."""
-    old_text = UpdateDetails.parse(event.revises.details).text if event.revises else ""
+    """Apply a status update's correction to its chat messages and unsent notifications. Return how many changed."""
+    original_event = event.revises
+    old_text = UpdateDetails.parse(original_event.details).text if original_event else ""
     new_text = UpdateDetails.parse(event.details).text
     queryset = Notification.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
@@ -36,7 +37,7 @@ def apply_update_correction(event: Event) -> int:
         notification.save(update_fields=["text"])
         changed_count += 1
         if not is_unsent:
-            # Clearing the fingerprint makes the live message refresh edit the posted message.
+            # Schedule an edit of the posted chat message. An empty hash makes the refresh treat it as outdated.
             LiveMessage.objects.update_or_create(
                 organisation_id=notification.organisation_id,
                 notification=notification,
@@ -47,7 +48,10 @@ def apply_update_correction(event: Event) -> int:
 
 
 def notify_pagers_of_change(event: Event) -> int:
-    """Tell the pagers that were alerted that the incident's title or severity changed. Return the number queued."""
+    """Tell the paging services that received an incident's alerts that its title or severity changed.
+
+    Return the number queued. Alerts have a `reason` that starts with "alarm:", and go to chats and paging services.
+    """
     delivered_alerts = Notification.objects.filter(
         incident=event.incident_id, reason__startswith="alarm:", state="delivered", connection__isnull=False
     )

@@ -106,7 +106,8 @@ def _claim(notification_id: UUID) -> Notification | None:
         )
         notification = due.filter(pk=notification_id).first()
         if notification is not None:
-            if notification.state == "sending":  # a crashed worker may have sent it
+            if notification.state == "sending":
+                # The previous worker may have sent it before crashing, so it is no longer known to be unsent.
                 notification.unsent = False
             notification.state = "sending"
             notification.attempts += 1
@@ -128,13 +129,13 @@ def _renew_lease(notification: Notification) -> bool:
 def _send(notification: Notification) -> Outcome:
     """Send the notification, unless the provider shows that an earlier attempt delivered it.
 
-    Provider and decryption failures are returned as outcomes, not raised. Searching a long channel can outlast the
-    lease, so the lease is renewed before anything is sent.
+    Provider and decryption failures are returned as outcomes, not raised. Searching a channel's history for the earlier
+    message can outlast this worker's lease, so the `permit` callback renews the lease just before sending.
     """
     attempt = AttemptContext(
         idempotency_key=str(notification.pk),
         attempt_id=str(uuid4()),
-        marker=str(notification.pk),
+        marker=str(notification.pk),  # lets a later attempt find the message
         reason=notification.reason,
         deadline_seconds=TIMEOUT_SECONDS,
         permit=lambda: _renew_lease(notification),
@@ -142,13 +143,15 @@ def _send(notification: Notification) -> Outcome:
     )
     try:
         method = get_send_method(notification)
-        may_have_been_sent = notification.attempts > 1 and not notification.unsent
+        may_have_been_sent = notification.attempts > 1 and not notification.unsent  # `unsent`: definitely not sent
         if may_have_been_sent and method.find_existing:
             observation = method.find_existing(attempt)
             if observation.state is ObservedState.DESIRED:  # the message is already there
-                permalink = str(observation.readings.get("page") or "")
-                evidence = dict(observation.readings)
-                return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=evidence, external_url=permalink)
+                message_details = dict(observation.readings)
+                permalink = str(message_details.get("page") or "")
+                return Outcome(
+                    OutcomeKind.SUCCEEDED, observation.summary, evidence=message_details, external_url=permalink
+                )
             if observation.state is ObservedState.UNREADABLE:
                 return _resend_unverified(method, attempt, notification, observation.summary)
         return method.send(attempt)
@@ -157,9 +160,10 @@ def _send(notification: Notification) -> Outcome:
 
 
 def _resend_unverified(method: SendMethod, attempt: AttemptContext, notification: Notification, reason: str) -> Outcome:
-    """Handle a failed duplicate check: retry later, or after MAX_LOOKUP_ATTEMPTS resend anyway.
+    """Handle a notification when the provider cannot tell whether an earlier attempt delivered it.
 
-    A duplicate is preferred to a lost message. The audit event is written before the resend.
+    Return AMBIGUOUS, so that it is checked again later. After MAX_LOOKUP_ATTEMPTS, record an audit event and resend it,
+    because a duplicate is better than a lost message.
     """
     if notification.attempts <= MAX_LOOKUP_ATTEMPTS:
         return Outcome(OutcomeKind.AMBIGUOUS, reason)
@@ -172,7 +176,7 @@ def _resend_unverified(method: SendMethod, attempt: AttemptContext, notification
 def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     """Save an attempt's outcome, and return True if the notification was delivered.
 
-    A worker that has lost its lease saves only a success, which is valid regardless of who holds the lease.
+    If another worker has since claimed the notification, a failure is discarded, but a success is still saved.
     """
     queryset = Notification.objects.select_for_update(of=("self",)).select_related(
         "connection", "incident", "person", "device"
@@ -180,12 +184,13 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     locked = queryset.filter(pk=notification.pk, state__in=["waiting", "sending"]).first()
     if locked is None:
         return False
+    # Every claim increments `attempts`, so a different count means that another worker has claimed it.
     holds_lease = locked.state == "sending" and locked.attempts == notification.attempts
     succeeded = outcome.kind is OutcomeKind.SUCCEEDED
     if not holds_lease and not succeeded:
         return False
 
-    # `unsent` means that no attempt can have been delivered, so a retry may skip the duplicate check.
+    # `unsent` is True only if every attempt definitely failed to send, so a retry need not check for a duplicate.
     this_attempt_unsent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
     earlier_attempts_unsent = notification.attempts == 1 or notification.unsent
     locked.unsent = this_attempt_unsent and earlier_attempts_unsent
@@ -212,12 +217,12 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
 
 
 def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
-    """Apply the same backoff to the other portal emails.
+    """If the portal's own mail server did not take this email, postpone its other queued emails until the same retry.
 
-    Otherwise an unresponsive mail server would block every channel once per email.
+    Otherwise each of them would wait for the unresponsive server in turn and delay all other notifications.
     """
-    is_portal_email = not notification.connection_id and not notification.device_id
-    if not is_portal_email or outcome.kind is not OutcomeKind.NOT_SENT:
+    uses_portal_mail_server = not notification.connection_id and not notification.device_id
+    if not uses_portal_mail_server or outcome.kind is not OutcomeKind.NOT_SENT:
         return
     waiting_emails = Notification.objects.filter(
         connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
@@ -230,9 +235,10 @@ def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
 
 
 def _record_final_outcome(notification: Notification, outcome: Outcome, event_kind: EventKind) -> None:
-    """Write the audit event for a final outcome.
+    """Record in the audit log that a notification was delivered or abandoned.
 
-    Subscriber emails were already logged once as a batch, and their addresses are never logged.
+    An email to status page subscribers was already logged with its batch. Its addresses are erased first, so that they
+    are never logged, and only the first failure for a status update gets an event.
     """
     if notification.subscribers:
         needs_event = mailing.finalize_notification(notification, outcome)
@@ -257,9 +263,12 @@ def _get_permalink(outcome: Outcome) -> str:
 
 def _should_give_up(notification: Notification, outcome: Outcome) -> bool:
     """Return True if the error is permanent or the notification has used all its attempts."""
+    # A problem with the email sender's quota or credentials can be fixed, so it is retried too.
     is_retryable = outcome.retryable or mailing.is_sender_rejection(notification, outcome)
     is_permanent = outcome.kind is OutcomeKind.REJECTED and not is_retryable
-    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notification.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
+    # The first message of a chat thread gets more attempts, because replies are waiting for it.
+    is_thread_root = notification.reason.startswith(THREAD_ROOT_PREFIX)
+    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if is_thread_root else MAX_ATTEMPTS
     return is_permanent or notification.attempts >= max_attempts
 
 
@@ -272,7 +281,7 @@ def _record_delivery_event(notification: Notification, event_kind: EventKind, re
     """Write a delivery event to the audit log, except for private and routine personal messages."""
     if notification.connection is None:  # a personal email or push notification
         if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
-            return  # routine outcomes are shown with their request instead
+            return  # delivered, or dropped because its approval request closed; both are shown with the request
     elif notification.recipients and get_chat_provider(notification.connection):
         return  # a chat message with recipients is ephemeral: it is private and may contain a personal token
 

@@ -63,39 +63,43 @@ class EventMessage(NamedTuple):
 def notify_of_event(event: Event) -> int:
     """Post an event in chat and notify the people it names on all their channels. Return the number queued.
 
-    If an approval for a P0 or P1 incident escalates, the on-call engineer is paged, once per decision.
+    If an approval for a P0 or P1 incident escalates, the on-call engineer is also paged. Requests that are decided
+    jointly share one page.
     """
     incident = event.incident
     default_link = incident.get_absolute_url() if incident else reverse("incidents:home")
     link = RecipientDetails.parse(event.details).url or default_link
     subject = _get_event_subject(event)
-    summary, reason = _describe_event(event, subject)
+    summary, deduplication_key = _describe_event(event, subject)
     absolute_link = link if link.startswith("http") else settings.BASE_URL + link
     text = f"{summary}\n{absolute_link}"
 
     related: RelatedObjects = {"incident": incident}
     recipients = _list_recipients(event, subject)
-    scope = incident or subject
+    scope = incident or subject  # determines which chat and pager connections apply
     urgent = is_urgent(incident)
     is_overdue = event.kind in OVERDUE_EVENT_KINDS
     queued_count = 0
     for chat in list_connections("chat", scope, event.organisation_id):
-        queued_count += post_and_mention(chat, recipients, text, reason=reason, direct_text=lambda _: text, **related)
+        # Passing `direct_text` queues the direct messages even if the channel message already exists.
+        queued_count += post_and_mention(
+            chat, recipients, text, reason=deduplication_key, direct_text=lambda _: text, **related
+        )
+
     if isinstance(subject, ApprovalRequest) and is_overdue:
-        related["approval_request"] = subject  # the remaining notifications are dropped once it is decided
+        # Link the notifications below to the request, so that unsent ones are dropped once it is decided.
+        related["approval_request"] = subject
         should_page = urgent and event.kind == events.ESCALATED.name
         pager = find_connection(PAGING_ROLE, scope, event.organisation_id) if should_page else None
         if pager:
-            decision_id = subject.joint_id or subject.pk
-            queued_count += enqueue(
-                pager, text, reason=f"called:{decision_id}", subject=summary[:MAX_SUBJECT_LENGTH], **related
-            )
+            page_key = f"called:{subject.joint_id or subject.pk}"
+            queued_count += enqueue(pager, text, reason=page_key, subject=summary[:MAX_SUBJECT_LENGTH], **related)
 
     urgent_ids = {person.pk for person in recipients} if urgent else set()
     queued_count += notify_people(
         RecipientChannels(recipients, scope, event.organisation_id),
         summary,
-        reason=reason,
+        reason=deduplication_key,
         subject=summary,
         link_url=link,
         urgent_ids=urgent_ids,
@@ -116,7 +120,8 @@ def post_and_mention(
 ) -> int:
     """Queue a chat message that mentions `people`, and a direct message to each one with a linked account.
 
-    With `direct_text`, each person gets their own text, even if the channel already has the message.
+    Return the number queued. `reason` is the deduplication key: if the channel message already exists, nothing is sent
+    unless `direct_text` is given. That callback supplies the text of each person's direct message.
     """
     if direct_text is None and Notification.objects.filter(connection=chat, reason=reason).exists():
         return 0
@@ -139,11 +144,14 @@ def post_and_mention(
 
 
 def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:
-    """Return the event's message. The requests of a joint approval share one."""
+    """Return the event's text and its deduplication key (`reason`).
+
+    A joint approval decides several requests together. Their events get the same key, so only one message is sent.
+    """
     if not isinstance(subject, ApprovalRequest) or not subject.joint_id:
         return EventMessage(event.text, f"event:{event.pk}")
 
-    # Events of one kind are duplicates if they concern the same person or, failing that, the same escalation level.
+    # Still send a separate message for each person or, if the event names no one, for each escalation level.
     details = RecipientDetails.parse(event.details)
     escalation_minutes = "" if details.escalated_after_minutes is None else details.escalated_after_minutes
     discriminator = details.person_id or escalation_minutes
