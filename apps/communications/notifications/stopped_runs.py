@@ -89,7 +89,7 @@ class Stoppage:
         for run in stuck_runs:
             if message := build_stopped_message(run):
                 messages[run] = message
-        if self.status:  # a coordinated rollback, whose text depends on what the reader may see
+        if self.status:  # set only for a group of runs, whose message omits the environments that a reader may not see
             return partial(build_stopped_group_message, self.status, messages)
         if not messages:
             return None
@@ -126,7 +126,10 @@ def _notify_about_group(group: RollbackGroup, now: datetime | None) -> int:
 
 
 def get_round_number(wait_time: timedelta) -> int:
-    """Return the zero-based notification round for a run that has waited this long."""
+    """Return which notification is due for a rollback that has waited this long for an operator.
+
+    Round 0 is the initial notification. Reminders follow after FIRST_REMINDER_DELAY, then at every REMINDER_INTERVAL.
+    """
     round_number = wait_time // REMINDER_INTERVAL
     if wait_time >= FIRST_REMINDER_DELAY:
         round_number += 1  # the early first reminder is an extra round
@@ -134,9 +137,10 @@ def get_round_number(wait_time: timedelta) -> int:
 
 
 def _load_group_stoppage(group: RollbackGroup) -> Stoppage:
-    """Return the group's stuck and failed members, with the event that began its current stop."""
+    """Return the runs that block a coordinated rollback, with the event at which it began to wait for an operator."""
     status = group_progress.load_status(group)
     stuck = [member for member in status.members if member.state == RollbackState.NEEDS_OPERATOR]
+    # `unverified` runs have not succeeded, so those that have finished count as failed.
     failed = [member for member in status.unverified if member.state in FINAL_STATES]
 
     # Use the earliest stop since the last state change, so that members that stop later do not restart the reminders.
@@ -151,7 +155,10 @@ def _load_group_stoppage(group: RollbackGroup) -> Stoppage:
 
 
 def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
-    """Send the current round of notifications unless it was already sent. Return 1 if an event was recorded."""
+    """Notify operators of a stopped rollback, once per round: first the initial notification, then each reminder.
+
+    If the current round was already sent, check its delivery instead. Return 1 if an event was recorded, otherwise 0.
+    """
     stop_event = stoppage.stop_event
     if stop_event is None:
         return 0
@@ -167,12 +174,12 @@ def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
         return 0  # an operator has already requested the next step
     recipients = _list_recipients(stoppage.runs)
     render = stoppage.build_renderer()
-    if render is None:
+    if render is None:  # no longer stopped
         return 0
 
     with transaction.atomic():
         is_unchanged = _lock_if_unchanged(stoppage, last_event)
-        if not is_unchanged:
+        if not is_unchanged:  # the rollback has resumed, or another worker has sent this round
             return 0
         channel_names = _queue_notifications(stoppage, recipients, render, round_key, is_first=is_first)
         _record_notification(stoppage, round_key, recipients, channel_names)
@@ -222,15 +229,17 @@ def _list_recipients(runs: Sequence[Rollback]) -> list[Person]:
 def _queue_notifications(
     stoppage: Stoppage, recipients: Sequence[Person], render: Renderer, round_key: str, *, is_first: bool
 ) -> list[str]:
-    """Queue the message on every channel and return the channel names.
+    """Queue the message about a stopped rollback for chats, people, notification rules and the pager.
 
-    The pager is triggered only in the first round, because it repeats by itself.
+    `render` writes the message for a reader's visibility, and `round_key` deduplicates this round of notifications. The
+    pager is triggered only in the first round, because it repeats by itself. Return the names of the channels.
     """
     run = stoppage.runs[0]
     incident = run.incident
     message = render(FULL_VISIBILITY)
     messages_by_person = dict.fromkeys(recipients, message)
-    if stoppage.status:  # a coordinated rollback names only the environments that each reader may see
+    is_coordinated_rollback = stoppage.status is not None
+    if is_coordinated_rollback:  # it spans environments, so name only those that each reader may see
         messages_by_person = {person: render(get_internal_visibility(person)) for person in recipients}
 
     channel_names = []
@@ -255,8 +264,8 @@ def _queue_notifications(
         reason=round_key,
         subject=message.subject,
         link_url=message.link_path,
-        urgent_ids=urgent_ids,
-        phone_alert_ids=urgent_ids,
+        urgent_ids=urgent_ids,  # these people are notified even in quiet hours
+        phone_alert_ids=urgent_ids,  # and also by SMS or voice call
         incident=incident,
     )
     channel_names += _list_personal_channel_names(channels, urgent_ids)
@@ -275,7 +284,10 @@ def _queue_notifications(
 def _queue_for_routes(
     incident: Incident, message: StoppedMessage, round_key: str, used_channel_names: Sequence[str]
 ) -> list[str]:
-    """Queue the message for the team's immediate chat and email rules on unused channels. Return the rules' names."""
+    """Queue the message for each internal notification rule (route) that sends chat or email immediately.
+
+    Skip the connections in `used_channel_names`, which already have it. Return the names of the rules used.
+    """
     route_names: list[str] = []
     for route in list_eligible_routes(incident, Visibility.INTERNAL):
         is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
@@ -325,6 +337,7 @@ def _record_notification(
 
 
 def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients: Sequence[Person], reason: str) -> None:
+    """Record on the first stopped run that no operator could be notified, and suggest whom to call."""
     run = stoppage.runs[0]
     names = join_names([person.name for person in recipients[:MAX_NAMES_LISTED]], "or")
     call_advice = f" Call {names} unless you can decide yourself." if names else ""
@@ -340,8 +353,11 @@ def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients:
 
 
 def _report_if_undelivered(stoppage: Stoppage, last_event: Event, round_key: str) -> int:
-    """Record one event if every notification of the last round has failed so far. Return the number of events."""
-    if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
+    """Record a failure event if all of the latest notifications about a stopped rollback have failed.
+
+    `last_event` recorded their sending, and `round_key` prefixes their deduplication keys. Return 1 if recorded, or 0.
+    """
+    if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:  # already reported
         return 0
     notifications = list(
         Notification.objects.filter(organisation_id=last_event.organisation_id, reason__startswith=round_key)
@@ -350,7 +366,7 @@ def _report_if_undelivered(stoppage: Stoppage, last_event: Event, round_key: str
         return 0
     with transaction.atomic():
         is_unchanged = _lock_if_unchanged(stoppage, last_event)
-        if not is_unchanged:
+        if not is_unchanged:  # the rollback has resumed, or another worker got here first
             return 0
         reason = f"Delivery failed: {notifications[0].last_error}"
         _record_notification_failure(stoppage, round_key, _list_recipients(stoppage.runs), reason)

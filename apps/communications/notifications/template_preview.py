@@ -100,7 +100,8 @@ class TemplateRenderer:
         )
 
     def _render_chat(self, update: Update) -> Iterator[Rendering]:
-        """Yield the message that the chat rules would send, and the one for the template's own channel."""
+        """Yield a preview for the chat notification rules, and one for the channel that the template names, if any."""
+        # With neither rules nor a channel, the rules preview explains that nothing would be sent.
         if self._list_routes(update, "chat") or not update.channel:
             yield self._render_for_rules(update, "chat")
         if not update.channel:
@@ -115,7 +116,8 @@ class TemplateRenderer:
         yield Rendering(Channel.CHAT, title, delivery, note, text=sanitise_body(update.text))
 
     def _render_email(self, update: Update) -> Iterator[Rendering]:
-        """Yield the email that the notification rules would send and, for an external update, the subscribers' one."""
+        """Yield a preview of the email that notification rules send, then of the one that subscribers receive."""
+        # Internal updates have no subscribers, so they always get the rules preview, if only to say that none is sent.
         if self._list_routes(update, "mail") or update.audience == Visibility.INTERNAL:
             yield self._render_for_rules(update, "mail")
         if update.audience == Visibility.INTERNAL:
@@ -160,9 +162,18 @@ class TemplateRenderer:
             note = "The status page is not public. Stakeholders still see the update."
         entries = list_entries(update.incident, [update], [OpenPeriod(update.created_at)])
         latest_entry = entries[0]
-        return Rendering(Channel.STATUS_PAGE, title, delivery, note, latest_entry.label, latest_entry.text, entries)
+        return Rendering(
+            Channel.STATUS_PAGE,
+            title,
+            delivery,
+            note,
+            subject=latest_entry.label,
+            text=latest_entry.text,
+            entries=entries,
+        )
 
     def _list_routes(self, update: Update, role: str) -> list[Route]:
+        """Return the notification rules that may receive the update and send through `role`, such as "chat"."""
         return [
             route
             for route in self.routes
@@ -171,7 +182,10 @@ class TemplateRenderer:
         ]
 
     def _render_for_rules(self, update: Update, role: str) -> Rendering:
-        """Render the message of the notification rules for a connection role, for the widest audience among them."""
+        """Preview what the notification rules (routes) send for `role`, which is "chat", "mail" or "status".
+
+        If the rules have different audiences, show the message for the widest one.
+        """
         channel, title, destination = RULE_CHANNELS[role]
         routes = self._list_routes(update, role)
         # `Visibility` is ordered from the narrowest audience to the widest.
@@ -188,8 +202,8 @@ class TemplateRenderer:
             title,
             Delivery.ENABLED if routes else Delivery.NOT_CONFIGURED,
             note,
-            sanitise_subject(subject) if channel is Channel.EMAIL else "",
-            sanitise_body(text),
+            subject=sanitise_subject(subject) if channel is Channel.EMAIL else "",
+            text=sanitise_body(text),
         )
 
     def _iter_notes(self, message: Message, update: Update) -> Iterator[str]:

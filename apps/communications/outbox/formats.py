@@ -56,20 +56,25 @@ def _build_email_call(content: MessageContent) -> ActionCall:
 
 
 def _build_status_page_call(content: MessageContent) -> ActionCall:
-    """Create a status page entry or, if `content.thread` refers to one, update or resolve it."""
+    """Build the provider call that creates, updates or resolves an incident on an external status page."""
     status = "investigating"
     if content.phase:
         status = STATUS_BY_PHASE.get(IncidentState(content.phase), status)
-    if not content.thread:
+    external_incident_id = content.thread
+    if not external_incident_id:
         return ActionCall("create", {"name": content.title, "body": content.text, "status": status})
     if status == "resolved":
-        return ActionCall("resolve", {"incident": content.thread, "body": content.text})
-    return ActionCall("update", {"incident": content.thread, "body": content.text, "status": status})
+        return ActionCall("resolve", {"incident": external_incident_id, "body": content.text})
+    return ActionCall("update", {"incident": external_incident_id, "body": content.text, "status": status})
 
 
 def _build_paging_call(content: MessageContent) -> ActionCall:
-    """Trigger a page or, for an update, add it to the external incident. The final internal update resolves it."""
-    if not content.phase:  # only updates have a phase
+    """Build the call to a paging provider such as PagerDuty.
+
+    An incident update is added to the provider's incident, whose ID is `content.thread`. Any other message pages.
+    """
+    is_incident_update = bool(content.phase)
+    if not is_incident_update:
         summary = content.subject or content.title or content.text
         return ActionCall("trigger", {"summary": summary[:MAX_PAGE_SUMMARY_LENGTH]})
     if content.audience != Visibility.INTERNAL:
@@ -91,7 +96,7 @@ def build_phone_call(channel: str, content: MessageContent, callback_url: str) -
     params = {"to": [number], "text": text}
     if callback_url:
         params["status_callback_url"] = callback_url
-    return ActionCall(str(channel), params, part=number)
+    return ActionCall(str(channel), params, part=number)  # `part` selects the entry of `to` that this call handles
 
 
 def _build_http_call(content: MessageContent) -> ActionCall:
@@ -130,8 +135,8 @@ def get_call_builder(provider: Provider) -> Callable[[MessageContent], ActionCal
 
 
 def get_message_role(slug: str) -> str:
-    """Return the connection role that decides how this provider is notified, or "" if none does."""
-    if slug == HTTP_PROVIDER:
+    """Return the kind of message that the provider takes, such as "chat" or "mail", or "" if there is none."""
+    if slug == HTTP_PROVIDER:  # the generic HTTP provider has many roles, but one message format of its own
         return ""
     try:
         roles = registry.get_provider(slug).roles

@@ -77,12 +77,12 @@ def enqueue(
     live_kind: str = "",
     **fields: Unpack[NotificationFields],
 ) -> int:
-    """Queue a message, once per `reason` and connection. Return 1 if it is new, otherwise 0.
+    """Queue a message. Return 1 if it is new, or 0 if its deduplication key, `reason`, was used on this connection.
 
-    With `live_kind`, the message is edited in place as its subject changes, if the channel supports that.
+    A chat message with a `live_kind` is later edited in place as the object that it shows changes. A chat message about
+    an incident is a reply in the incident's thread, whose root message is also queued if needed.
 
-    In a chat, this also queues the incident's thread root if needed. The subject is collapsed to one line to prevent
-    header injection.
+    `subject` is collapsed to one line to prevent header injection.
     """
     duplicates = Notification.objects.filter(
         organisation_id=connection.organisation_id, reason=reason, connection=connection
@@ -92,8 +92,9 @@ def enqueue(
 
     incident = fields.get("incident")
     is_chat = get_chat_provider(connection) is not None
-    # A message with its own channel is not in the thread, and the incident card is the thread's root.
-    is_thread_reply = is_chat and "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
+    is_thread_root = live_kind == LiveMessageKind.INCIDENT
+    has_own_channel = "channel" in fields
+    is_thread_reply = is_chat and not has_own_channel and not is_thread_root
     default_channel = str(connection.settings.get("channel") or "")
     with transaction.atomic():
         if incident and is_thread_reply:
@@ -125,14 +126,14 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
 
     A root that is waiting for a retry is made due immediately, because a reply depends on it.
     """
-    reason = f"{THREAD_ROOT_PREFIX}{incident.pk}"
+    dedupe_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
     created = enqueue(
-        connection, text, reason=reason, live_kind=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
+        connection, text, reason=dedupe_key, live_kind=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
     )
     if not created:
-        waiting_roots = Notification.objects.filter(connection=connection, reason=reason, state="waiting")
+        waiting_roots = Notification.objects.filter(connection=connection, reason=dedupe_key, state="waiting")
         waiting_roots.update(next_attempt_at=database_now())
     return created
 
@@ -155,8 +156,8 @@ def set_mention_policy(
         events.CHANNEL_MENTIONS_CHANGED,
         policy,
         by=by,
-        everybody=_format_severities(policy.channel_severities),
-        present=_format_severities(policy.here_severities),
+        everybody=_format_severities(policy.channel_severities),  # @channel
+        present=_format_severities(policy.here_severities),  # @here
     )
     return policy
 

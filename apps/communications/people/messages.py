@@ -42,10 +42,10 @@ def enqueue_for_person(
     number: str = "",
     **related: Unpack[RelatedObjects],
 ) -> int:
-    """Queue a personal notification, once per `reason` and channel. Return 1 if it is new, otherwise 0.
+    """Queue a notification for a person, deduplicated by `reason` and channel. Return 1 if it is new, otherwise 0.
 
-    Its link redirects through the portal, which records that it was opened. Without a `connection` it is sent by the
-    portal's email backend or to `device`; SMS and calls go to `number`.
+    With a `connection`, that provider sends it to the phone `number` or, if that is empty, by email. Without one, the
+    portal emails it or pushes it to `device`. The link redirects through the portal, which records that it was opened.
     """
     notification_id = new_id()
     notification_fields: NotificationFields = {
@@ -56,7 +56,7 @@ def enqueue_for_person(
         "link_url": link_url[:MAX_LINK_LENGTH],
         **related,
     }
-    is_push = channel is PersonalChannel.PHONE
+    is_push = channel is PersonalChannel.PHONE  # PHONE means web push; SMS and calls are separate channels
     if not is_push:  # a push notification carries its link separately
         tracking_url = settings.BASE_URL + reverse("communications:message", args=[notification_id])
         text = f"{text}\n\n{tracking_url}"

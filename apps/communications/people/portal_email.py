@@ -23,7 +23,7 @@ def send_email(notification: Notification, attempt: AttemptContext) -> Outcome:
     assert notification.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"
     headers = {"Message-ID": f"<{notification.pk}@{host}>", "Auto-Submitted": "auto-generated"}
-    message = EmailMessage(notification.subject, notification.text, None, [notification.person.email], headers=headers)
+    message = EmailMessage(notification.subject, notification.text, to=[notification.person.email], headers=headers)
     holds_lease = attempt.permit()
     if not holds_lease:
         return Outcome(OutcomeKind.NOT_SENT, "Another worker is sending this email.")

@@ -44,7 +44,13 @@ def send_push(notification: Notification, device: Device, attempt: AttemptContex
     }
     body = web_push.encrypt(_build_payload(notification, is_silent), device.public_key, device.secret)
     request = http_client.Request(
-        host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), display_path="/…"
+        host,
+        "POST",
+        device.endpoint,
+        headers,
+        body,
+        secrets=(device.endpoint,),  # the URL's path is the subscription's token, so keep it out of messages
+        display_path="/…",
     )
     limits = http_client.Limits(
         attempt.deadline_seconds, MAX_RESPONSE_BYTES, truncate=True, public_ports=devices.ALLOWED_PORTS
@@ -92,7 +98,7 @@ def _build_payload(notification: Notification, is_silent: bool) -> bytes:
 
 
 def _get_vapid_contact() -> str:
-    """Return the operator contact that push services require."""
+    """Return the operator contact that push services require, which must be an https: or mailto: URL."""
     if settings.SECURE:
         return settings.BASE_URL
     _name, address = parseaddr(settings.DEFAULT_FROM_EMAIL)

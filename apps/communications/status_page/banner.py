@@ -34,7 +34,7 @@ class BannerIncident(ResponseSchema):
 
     @classmethod
     def from_entry(cls, entry: PublicIncident, page_url: str) -> Self:
-        # `entries` is newest first. Without a public update, it holds only generated entries.
+        # The timeline (`entries`) is newest first. Until an update is posted it has only boilerplate, which is omitted.
         latest_update = entry.entries[0] if entry.updates else None
         components = [
             BannerComponent(name=name, impact=affected.effective_impact, recovered_at=affected.recovered_at)

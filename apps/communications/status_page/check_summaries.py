@@ -31,6 +31,7 @@ def summarise_checks() -> int:
 
 
 def _summarise_component(component: Component, since: date) -> int:
+    """Upsert the component's daily totals of health probe requests and failures. Return the number of days written."""
     zone = get_organisation_time_zone(component.organisation)
     rounds = ProbeRound.objects.filter(
         environment=component.environment_id, at__gte=datetime.combine(since, time.min, zone), requests__gt=0

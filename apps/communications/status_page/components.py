@@ -45,7 +45,7 @@ def list_component_statuses(
     active_maintenance: Sequence[Maintenance],
     now: datetime,
 ) -> list[ComponentStatus]:
-    """Return the status of each component. `open_incidents` are the published ones."""
+    """Return each component's status, from published `open_incidents` and maintenance, or else from health checks."""
     unannounced_ids = _find_unannounced_environment_ids(components)
     incident_states: dict[UUID, set[str]] = defaultdict(set)
     for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
@@ -55,25 +55,26 @@ def list_component_statuses(
 
     statuses = []
     for component in components:
-        # Only a measurement can show that a component works, not an incident that marks it as recovered.
+        # Ignore an incident's claim that the component has recovered: only health checks can show that it works.
         states = incident_states[component.environment_id] - {OPERATIONAL}
         if component.pk in maintenance_ids:
             states.add("maintenance")
         health = health_by_environment[component.environment_id]
 
-        confirmed_at = None
+        last_healthy_at = None
         if states:
             state = next(candidate for candidate in WORST_FIRST if candidate in states)
         elif component.environment_id in unannounced_ids:
             state = "unknown"  # an unpublished incident is not disclosed, but it rules out "working"
-        elif health.state == "in_order":
+        elif health.state == "in_order":  # recent measurements are within their thresholds
             state = "working"
         else:
             state = "unknown"
-            measurement = health.primary_measurement if health.state == "unmeasured" else None
-            if measurement and measurement.is_within_threshold:
-                confirmed_at = measurement.at
-        statuses.append(ComponentStatus(component.environment_id, component.name, state, confirmed_at))
+            # "unmeasured" means no recent data, but an older measurement can show when the component last worked.
+            stale_measurement = health.primary_measurement if health.state == "unmeasured" else None
+            if stale_measurement and stale_measurement.is_within_threshold:
+                last_healthy_at = stale_measurement.at
+        statuses.append(ComponentStatus(component.environment_id, component.name, state, last_healthy_at))
     return statuses
 
 

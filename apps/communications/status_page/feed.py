@@ -37,7 +37,10 @@ class FeedEntry:
 
 
 def list_entries(page: PublicPage) -> list[FeedEntry]:
-    """Return the most recently changed entries first. Current entries are included regardless of the limit."""
+    """Return the most recently changed entries first.
+
+    An open incident's latest entry and unfinished maintenance (`is_current`) are included even beyond the limit.
+    """
     entries = sorted(
         [*_iter_incident_entries(page), *_iter_maintenance_entries(page)],
         key=lambda entry: entry.changed_at,

@@ -76,12 +76,13 @@ def _split_into_periods(incident: Incident, transitions: Sequence[tuple[str, dat
 
 
 def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[PublicEntry]:
-    """Return the public updates, plus generated entries for unannounced reopenings and resolutions, newest first.
+    """Return the incident's public timeline, newest first: its updates, plus generated entries where none was posted.
 
-    `updates` and `periods` must be oldest first.
+    `periods` are the spans in which it was open, so each one after the first is a reopening. `updates` and `periods`
+    must be oldest first. Generated entries get deterministic IDs.
     """
     entries: list[PublicEntry] = []
-    if not updates:
+    if not updates:  # start the timeline with a generic entry
         phase = IncidentState.INVESTIGATING
         text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
         entries.append(PublicEntry(incident.pk, phase, phase.label, text, incident.started_at))
@@ -133,7 +134,8 @@ def _build_update_entry(update: Update, incident: Incident, period: OpenPeriod) 
     entry = PublicEntry(
         update.pk, update.phase, update.phase_label, update.text, update.created_at, update.corrected_at
     )
-    if update.phase == IncidentState.RESOLVED and period.until is None:  # posted, but the incident is still open
+    if update.phase == IncidentState.RESOLVED and period.until is None:
+        # The update says "resolved" while the incident is still open, so show it as an ordinary update.
         return replace(entry, phase=incident.state, label=status_labels.UPDATE)
     return entry
 

@@ -36,11 +36,12 @@ def build_context(incident: Incident, *, oldest_first: bool = False, audience: s
 
 
 def is_affected_by(event: Event, key: str) -> bool:
-    """Return True if the event changes the incident's external status page."""
+    """Return True if the event changes the external status page of the incident whose ID is `key`."""
     if str(event.incident_id) != key:
         return False
-    is_milestone = event.kind in RUN_MILESTONES or event.kind in GROUP_MILESTONES
-    return event.visibility != Visibility.INTERNAL or is_milestone or event.kind in SCOPE_EVENT_KINDS
+    is_rollback_milestone = event.kind in RUN_MILESTONES or event.kind in GROUP_MILESTONES
+    changes_affected_environments = event.kind in SCOPE_EVENT_KINDS
+    return event.visibility != Visibility.INTERNAL or is_rollback_milestone or changes_affected_environments
 
 
 def is_ongoing(key: str) -> bool:
@@ -63,12 +64,14 @@ def render_oldest_first(key: str, audience: str) -> str:
 
 def _render_status(incident_id: str, audience: str, *, oldest_first: bool) -> str:
     """Render the status fragment for members or share link holders. Return "" if the incident is not found."""
-    is_member = audience.startswith(EXTERNAL)  # any other audience is that of a share link
+    # A signed-in member's audience key starts with EXTERNAL and limits which services they see. Any other key belongs
+    # to a share link.
+    is_member = audience.startswith(EXTERNAL)
     incident = load_incident(incident_id, audience if is_member else EXTERNAL)
     if incident is None:
         return ""
     if incident.merged_into_id and is_member:
-        # Only a link: a member's access to the survivor is checked when they follow it.
+        # The member may lack access to the incident that this one was merged into, so only link to it.
         context = {"incident": incident, "target": "status", "url": incident.status_url}
         return render_to_string("incidents/_merged.html", context)
     fragment_context = build_context(incident, oldest_first=oldest_first, audience=audience)

@@ -65,9 +65,12 @@ class PublicIncident:
 
     @property
     def affected_components(self) -> list[str]:
-        """The affected components of the services on the page; empty until there is a public update."""
-        # `marked` holds the incident's prefetched IncidentImpact rows.
-        impacts = self.incident.marked if self.updates else []  # type: ignore[attr-defined]
+        """Labels for the affected components of the services that the page lists. Empty until a public update."""
+        if self.updates:
+            impacts = self.incident.component_impacts  # type: ignore[attr-defined]  # set by a Prefetch
+        else:
+            impacts = []
+        # The primary environment belongs to the incident's own service.
         service_ids = {
             self.incident.service_id if affected.is_primary else affected.environment.service_id
             for affected in self.names_by_environment
@@ -84,7 +87,10 @@ class PublicIncident:
 
     @property
     def titled_incident(self) -> Incident:
-        """The incident whose title may be shown: a duplicate, until the survivor has a public update of its own."""
+        """The incident whose title the page shows.
+
+        A title is public only once its incident has a public update. Until then, use a merged duplicate that has one.
+        """
         published_ids = {update.incident_id for update in self.updates}
         candidates = (self.incident, *self.duplicates)
         return next((incident for incident in candidates if incident.pk in published_ids), self.incident)
@@ -171,6 +177,8 @@ def _get_public_incidents(page: StatusPage, environment_ids: list[UUID], now: da
     incidents = incidents.prefetch_related(
         Prefetch("updates", public_updates.order_by("created_at"), to_attr="public_updates")
     )
+
+    # An incident that was merged into another is not listed itself, but attached to that one as a duplicate.
     duplicates = Prefetch("duplicates", incidents.order_by("number"), to_attr="public_duplicates")
     incidents = incidents.unmerged().prefetch_related(duplicates)
 
@@ -179,11 +187,12 @@ def _get_public_incidents(page: StatusPage, environment_ids: list[UUID], now: da
     incidents = incidents.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[:limit]))
 
     impacts = (
-        IncidentImpact.objects.filter(client=None)
+        IncidentImpact.objects.filter(client=None)  # an impact is on either a client or a component
         .select_related("component")
         .order_by("component__position", "component__name")
     )
-    incidents = incidents.prefetch_related(Prefetch("affected", impacts, to_attr="marked"), "affected_environments")
+    impact_prefetch = Prefetch("affected", impacts, to_attr="component_impacts")
+    incidents = incidents.prefetch_related(impact_prefetch, "affected_environments")
     return incidents.order_by(F("resolved_at").desc(nulls_first=True), "-started_at")
 
 
@@ -195,14 +204,17 @@ def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], n
     for incident in incidents:
         updates = _list_public_updates(incident)
         entries = list_entries(incident, updates, periods[incident.pk])
-        listed = [row for row in scope.list_affected(incident) if row.environment_id in component_names]
-        names = {row: component_names[row.environment_id] for row in listed}
+        affected_on_page = [row for row in scope.list_affected(incident) if row.environment_id in component_names]
+        names = {affected: component_names[affected.environment_id] for affected in affected_on_page}
         public_incidents.append(PublicIncident(names, incident, updates, entries, incident.public_duplicates))  # type: ignore[attr-defined]
     return public_incidents
 
 
 def _list_public_updates(incident: Any) -> list[Update]:
-    """Return the prefetched updates, oldest first, with those of its duplicates except for their resolutions."""
+    """Return the public updates of the incident and of the duplicates merged into it, oldest first.
+
+    A duplicate's "resolved" update is omitted, because it does not mean that this incident is resolved.
+    """
     updates = list(incident.public_updates)
     for duplicate in incident.public_duplicates:
         updates += [update for update in duplicate.public_updates if update.phase != IncidentState.RESOLVED]
@@ -240,12 +252,13 @@ def configure(
     names: dict[UUID, str],
     mail: Connection | None = None,
 ) -> StatusPage:
-    """Set whether the page is public, its components and their names, and its email connection.
+    """Set whether the status page is public (`open`), its introduction, its components and its email connection.
 
-    Without `mail`, subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
+    `names` maps the ID of each environment to show as a component to its public name. Without `mail`, subscriptions are
+    disabled. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
-    intro = clean_text(intro, "words", limit=MAX_INTRO_LENGTH, required=False)
+    intro = clean_text(intro, field="words", limit=MAX_INTRO_LENGTH, required=False)  # the intro's name in errors
     names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open
@@ -271,7 +284,8 @@ def _replace_components(organisation: Organisation, names: dict[UUID, str], by: 
     removed = Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
         environment__in=names
     )
-    # Earlier versions did not set this flag. Without it, a subscription left with no components would follow them all.
+    # A subscription with no components follows the whole page unless `has_selection` is set. Earlier versions did not
+    # set it, so set it now in case a subscription is about to lose its last component.
     Subscription.objects.filter(components__component__in=removed).update(has_selection=True)
     removed.delete()
     for position, (environment_id, name) in enumerate(names.items(), start=1):
