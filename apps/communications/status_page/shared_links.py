@@ -126,7 +126,7 @@ def resolve_token(token: str) -> Link:
     link = Link.objects.select_related("organisation", "incident").filter(pk=pk).first() if pk else None
     if link is None:
         raise _build_invalid_link_error(status_labels.LINK_INVALID.format(source="message"))
-    if link.over:
+    if link.over:  # "expired" or "revoked"; empty while the link is valid
         reason_text = status_labels.EXPIRED if link.over == "expired" else status_labels.REVOKED
         raise _build_invalid_link_error(status_labels.LINK_INACTIVE.format(ended=reason_text))
     return link
@@ -135,7 +135,7 @@ def resolve_token(token: str) -> Link:
 def resolve_token_cached(token: str) -> Link:
     """Like `resolve_token`, but cached for CACHE_TTL_SECONDS, so that a burst of viewers costs one query.
 
-    Use it only for streams, which close within seconds of their link ending anyway.
+    The link may have been revoked meanwhile. Use this only for live event streams, which close within seconds of that.
     """
     with _cache_lock:
         cached = _link_cache.get(token)

@@ -117,7 +117,11 @@ def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
 def _get_incident_disruptions(
     environment_ids: Collection[UUID], since: datetime, now: datetime
 ) -> dict[UUID, list[Disruption]]:
-    """Return the disruptions by environment id. Covers all incidents, not only those that the page lists."""
+    """Return the periods in which incidents disrupted each environment, by environment ID.
+
+    A serious incident that was never made public is included with the state UNPUBLISHED, so that its days do not count
+    as up. The exception is one with a waiver, which records a deliberate decision not to publish it.
+    """
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
     is_waived = Exists(PublicUpdateWaiver.objects.filter(incident=OuterRef("pk")))
     needs_disclosure = Q(severity__in=SERIOUS_SEVERITIES) & ~is_waived
@@ -130,7 +134,7 @@ def _get_incident_disruptions(
         .filter(Q(is_public=True) | needs_disclosure)
         .only("organisation", "environment", "severity", "started_at", "resolved_at")
     )
-    periods = get_open_periods(incidents)
+    periods = get_open_periods(incidents)  # a reopened incident has several
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
         for affected in scope.list_affected(incident):
@@ -164,7 +168,7 @@ def _build_history(
     component: ComponentStatus, days: Sequence[Day], disruptions: Sequence[Disruption], checked_dates: dict[date, bool]
 ) -> ComponentHistory:
     """Compute the daily states and the uptime. `checked_dates` maps a date to whether its synthetic checks passed."""
-    if component.state == "working":  # today's summary may not exist yet
+    if component.state == "working":  # count today as passed, unless it already has a result
         today = days[-1].date
         checked_dates = {today: True} | checked_dates
 
@@ -186,7 +190,11 @@ def _build_history(
 
 
 def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, checks_passed: bool) -> str:
-    """Return the day's worst state, or NO_DATA if nothing was published and the day is not known to be healthy."""
+    """Return the day's worst state for the uptime bar.
+
+    UNPUBLISHED means that health is unknown: checks did not pass, or an incident was not disclosed. It outranks
+    "working" but no published disruption, and is displayed as NO_DATA.
+    """
     states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
     states.add("working" if checks_passed else UNPUBLISHED)
     worst_state = min(states, key=WORST_FIRST.index)

@@ -106,7 +106,7 @@ def enqueue_batches(
         queued_count += enqueue(
             connection,
             text,
-            reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",
+            reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",  # the deduplication key
             incident=update.incident if update else None,
             update=update,
             subject=subject,
@@ -118,25 +118,26 @@ def enqueue_batches(
 
 
 def _get_recipients(update: Update) -> QuerySet[Subscription]:
-    """Return the subscriptions that receive this update, one per email address.
-
-    They qualify through a share link, an account or the open status page. Anyone emailed about the incident also gets
-    its resolution, even if their selection or the page has changed since. Subscribers of its duplicates are included.
-    """
+    """Return the confirmed, unpaused subscriptions that receive this update, one per email address."""
     link_audiences = list_receiving_audiences(update.audience)
-    of_incident = build_incident_filter(update.incident_id)
+    of_incident = build_incident_filter(update.incident_id)  # also matches the incidents merged into this one
+
+    # People subscribe through a share link, from their account, or on the public status page.
     active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
     condition = of_incident & Q(link__in=active_links)
     if update.audience != Visibility.INTERNAL:
         condition |= of_incident & Q(person__isnull=False)
     if update.audience == Visibility.PUBLIC:
         condition |= _build_page_subscriber_filter(update)
+
+    # Anyone emailed about the incident also gets its resolution, even if their selection or the page has changed since.
     if update.phase == IncidentState.RESOLVED:
         was_notified = Exists(NotifiedIncident.objects.filter(of_incident, subscription=OuterRef("pk")))
-        may_receive = Q(link__revoked_at=None, link__audience__in=link_audiences)
+        may_receive = Q(link__revoked_at=None, link__audience__in=link_audiences)  # an expired link still counts
         if update.audience == Visibility.PUBLIC:
-            may_receive |= Q(link=None)
+            may_receive |= Q(link=None)  # a public update needs no link
         condition |= was_notified & may_receive
+
     queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
     # If an address has several subscriptions, prefer one to the incident over one to the whole page.
@@ -150,7 +151,7 @@ def _build_page_subscriber_filter(update: Update) -> Q:
     if not is_page_open or not components.exists():
         return Q(pk__in=[])
     follows_component = subscriptions.build_component_filter(components)
-    subscribed_on_page = Q(link=None, person=None)
+    subscribed_on_page = Q(link=None, person=None)  # not through a share link or an account
     follows_incident = build_incident_filter(update.incident_id)
     follows_page = Q(incident=None) & follows_component
     return subscribed_on_page & (follows_incident | follows_page)
@@ -190,7 +191,8 @@ def prepare_retry(notification: Notification, outcome: Outcome) -> None:
 def is_sender_rejection(notification: Notification, outcome: Outcome) -> bool:
     """Return True if emails failed because of the sender's quota, permissions or credentials, and should be retried.
 
-    Personal notifications are excluded. They fail at once, so that the requester knows to reach the user another way.
+    Returns False for an email to an individual user, such as an approver. That fails without retries, so that whoever
+    is waiting for the user knows to reach them another way.
     """
     connection = notification.connection
     cause = get_cause(outcome)
@@ -200,10 +202,10 @@ def is_sender_rejection(notification: Notification, outcome: Outcome) -> bool:
 
 
 def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
-    """Clear the email addresses from a finished notice. Return True if its outcome should be logged.
+    """Clean up a batch of subscriber emails after its last attempt. Return True if its outcome should be logged.
 
-    A batch that was rejected outright is requeued in two halves, so that one bad address does not block the rest. Only
-    the first failed batch of an update is logged. Pauses addresses that the server reports as unknown.
+    If one bad address may have failed the whole batch, it is requeued in two halves. Other failures are logged, but
+    only for the first failed batch of an update.
     """
     should_log = False
     may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
@@ -213,6 +215,8 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     elif outcome.kind is not OutcomeKind.SUCCEEDED and notification.update_id:
         failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
         should_log = not failed_batches.exclude(pk=notification.pk).exists()
+
+    # Stop mailing addresses that do not exist, then erase all addresses from the notification.
     _pause_unknown_mailboxes(notification, outcome)
     for email in notification.recipients:
         notification.last_error = notification.last_error.replace(email, "[redacted]")
@@ -223,8 +227,9 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
 
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
     """Count an incident's subscriber emails by state, with all pending ones under "on_its_way"."""
-    states = Notification.objects.filter(incident=incident_id, subscribers__gt=0).order_by("state").values_list("state")
-    counts = dict(states.annotate(mails=Sum("subscribers")))
+    # Each notification is a batch of emails, and `subscribers` is its size.
+    batches = Notification.objects.filter(incident=incident_id, subscribers__gt=0)
+    counts = dict(batches.order_by("state").values_list("state").annotate(mails=Sum("subscribers")))
     pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)
     if not counts and not pending_count:
         return {}
@@ -244,7 +249,8 @@ def handle_webhook(
 
 
 def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> None:
-    if not notification.subscribers:
+    """Pause the subscriptions of the addresses that the mail server reported as nonexistent ("gone")."""
+    if not notification.subscribers:  # not a batch of subscriber emails
         return
     if unknown_emails := outcome.evidence.get("gone"):
         subscriptions.pause(
@@ -253,7 +259,7 @@ def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> No
 
 
 def _split_batch(notification: Notification) -> None:
-    """Requeue the notice as two half-size batches and reset its own subscriber count."""
+    """Requeue a batch of subscriber emails as two halves."""
     middle = len(notification.recipients) // 2
     halves_by_suffix = {"a": slice(None, middle), "b": slice(middle, None)}
     for suffix, half in halves_by_suffix.items():
@@ -261,7 +267,7 @@ def _split_batch(notification: Notification) -> None:
         enqueue(
             notification.required_connection,
             notification.text,
-            reason=f"{notification.reason}{suffix}",
+            reason=f"{notification.reason}{suffix}",  # each half needs its own deduplication key
             incident=notification.incident,
             update=notification.update,
             subject=notification.subject,
@@ -269,4 +275,4 @@ def _split_batch(notification: Notification) -> None:
             unsubscribe_urls=notification.unsubscribe_urls[half],
             subscribers=len(batch),
         )
-    notification.subscribers = 0
+    notification.subscribers = 0  # the halves now count these recipients

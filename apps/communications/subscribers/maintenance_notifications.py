@@ -31,7 +31,10 @@ def notify_of_maintenance() -> int:
 
 @transaction.atomic
 def _notify_of_revision(maintenance_id: UUID) -> int:
-    """Mark the latest revision as sent and, if the status page is public, queue its notifications."""
+    """Queue notifications about the latest edit of a maintenance window, once, and return how many were queued.
+
+    If the status page is not public, the edit is marked as notified and nothing is sent.
+    """
     unlocked = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
     maintenance = unlocked.exclude(notified_revision=F("revision")).filter(pk=maintenance_id).first()
     if maintenance is None:
@@ -46,11 +49,11 @@ def _notify_of_revision(maintenance_id: UUID) -> int:
     if connection := subscriptions.get_email_connection(maintenance.organisation):
         queued_count += enqueue_batches(connection, message, list(_get_recipients(maintenance)), key)
     for route in _list_routes(maintenance):
-        reason = f"maintenance:{key}:{route.pk}"
+        deduplication_key = f"maintenance:{key}:{route.pk}"
         queued_count += enqueue(
             route.connection,
             f"{subject}\n{text}",
-            reason=reason,
+            reason=deduplication_key,
             subject=subject,
             route=route,
             recipients=route.recipients,
@@ -73,7 +76,11 @@ def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
 
 
 def _list_routes(maintenance: Maintenance) -> list[Route]:
-    """Return the matching chat and email routes. Maintenance never opens an external incident or pages anyone."""
+    """Return the chat and email routes (configured recipient groups) that announce this maintenance.
+
+    Other providers are excluded, because maintenance must not page anyone or open an external incident. So are routes
+    limited to one client, which only receive the incidents that affect that client.
+    """
     services = maintenance.components.values("component__environment__service")
     candidates = Route.objects.filter(
         organisation_id=maintenance.organisation_id, retired_at=None, timing=RouteTiming.AT_ONCE

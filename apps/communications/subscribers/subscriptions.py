@@ -65,9 +65,9 @@ def request_subscription(
 ) -> Subscription:
     """Create a subscription and send its confirmation email. Nothing else is sent until it is confirmed.
 
-    A confirmed subscription can be changed only through its own link, so entering another person's address reveals and
-    changes nothing. Raises InvalidInputError for an invalid address, ApplicationError if subscriptions are disabled,
-    and a rate limit error.
+    `link` is the incident share link that the visitor came through, if any. An already confirmed subscription keeps its
+    settings, so entering another person's address reveals and changes nothing. Raises InvalidInputError for an invalid
+    address, ApplicationError if subscriptions are disabled, and a rate limit error.
     """
     email = _clean_email(email)
     connection = get_email_connection(organisation)
@@ -86,8 +86,8 @@ def request_subscription(
         subscription.save(update_fields=["link"])
         _set_components(subscription, component_ids)
     subject, body = email_texts.build_confirmation_email(subscription)
-    reason = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
-    enqueue(connection, body, reason=reason, subject=subject, recipients=[email], subscribers=1)
+    deduplication_key = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
+    enqueue(connection, body, reason=deduplication_key, subject=subject, recipients=[email], subscribers=1)
     return subscription
 
 
@@ -177,7 +177,9 @@ def describe_topic(subscription: Subscription) -> str:
     names = ", ".join(selection.component.name for selection in subscription.components.all())
     if names:
         return names
-    return "removed components only" if subscription.has_selection else "all components"
+    if subscription.has_selection:  # components were selected, but all of them have since been removed
+        return "removed components only"
+    return "all components"
 
 
 def delete_expired() -> int:
@@ -194,7 +196,7 @@ def delete_expired() -> int:
 def _clean_email(raw_email: str) -> str:
     email = raw_email.strip().lower()
     try:
-        EmailValidator(allowlist=())(email)
+        EmailValidator(allowlist=())(email)  # the default allowlist accepts "localhost"
     except ValidationError:
         raise InvalidInputError("Enter a valid email address, such as name@example.com.", field="address") from None
     if len(email) > MAX_EMAIL_LENGTH or not email.isascii():
@@ -225,6 +227,7 @@ def _set_components(subscription: Subscription, component_ids: Collection[UUID])
         Component.objects.active().filter(organisation_id=subscription.organisation_id).values_list("pk", flat=True)
     )
     is_all_or_none = not component_ids or set(component_ids) == all_ids
+    # A subscription to a single incident is never filtered by component.
     follows_all = subscription.incident_id is not None or is_all_or_none
     selected_ids = set() if follows_all else all_ids & set(component_ids)
     subscription.has_selection = not follows_all

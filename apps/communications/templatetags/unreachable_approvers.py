@@ -17,6 +17,9 @@ def get_unreachable_warnings(
     viewer: Person | None = None,
     slot_roles: Sequence[Sequence[str]] | None = None,
 ) -> list[UnreachableApprovers]:
-    """Return the distinct warnings. Pass `slot_roles` for a request that is not saved yet."""
+    """Return distinct warnings about approvers whom notifications cannot reach.
+
+    For a request that is not saved yet, `slot_roles` lists the roles that may cast each required vote.
+    """
     warnings = (find_unreachable_approvers(request, slot_roles, viewer) for request in approval_requests)
-    return list(dict.fromkeys(filter(None, warnings)))
+    return list(dict.fromkeys(warning for warning in warnings if warning))

@@ -39,8 +39,8 @@ DEDUPLICATION_WINDOW = timedelta(seconds=30)
 def get_required_approval(incident: Incident, audience: str) -> PolicyDecision | None:
     """Return the policy decision for an update to this audience, or None if it needs no approval.
 
-    The rules of every affected environment apply.
-    The caller must have locked the rules before locking the incident, because a rule change waits for votes.
+    The approval rules of every affected environment apply, including those that the current user cannot see.
+    Callers must take `lock_rules_shared` before the incident's lock, because a rule change waits for votes in progress.
     """
     if audience == Visibility.INTERNAL:
         return None

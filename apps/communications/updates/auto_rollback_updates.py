@@ -48,7 +48,7 @@ def _announce(proposal: Proposal) -> int:
     later_submissions = approval.get_all_proposed(incident).filter(created_at__gte=proposal.proposed_at)
     if incident.state != ROLLING_BACK:
         return 0
-    if later_updates.exists() or later_submissions.exists():
+    if later_updates.exists() or later_submissions.exists():  # already announced, or submitted for approval
         return 0
     minutes = get_definition(run.revision).update_cadence_minutes
     if policy_decision := approval.get_required_approval(incident, Visibility.STAKEHOLDER):

@@ -69,13 +69,14 @@ def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
         yield f"“{no_loss_claim.group()}” conflicts with recorded data loss: {first_loss}."
 
     resolved_claim = RESOLVED_CLAIM_RE.search(text)
-    is_ongoing = bool(facts.error_rate_text) or facts.is_rolling_back
+    is_error_rate_high = bool(facts.error_rate_text)  # set only while the rate exceeds its threshold
+    is_ongoing = is_error_rate_high or facts.is_rolling_back
     if resolved_claim and is_ongoing:
         reason = facts.error_rate_text or "a rollback is still in progress"
         yield f"“{resolved_claim.group()}” is premature: {reason}."
 
     eta_claim = ETA_RE.search(text)
-    if eta_claim and facts.healthy_at:
+    if eta_claim and facts.healthy_at:  # the recovery time forecast by the running rollback
         claimed_minutes = int(eta_claim[1])
         claimed_eta = facts.now + timedelta(minutes=claimed_minutes)
         if claimed_eta + ETA_TOLERANCE < facts.healthy_at:

@@ -86,6 +86,7 @@ class ComposerForm(UpdateForm):
         self.may_add_note = may_lead(person, incident)
         self.may_post_update = may_post_update(person, incident)
         if audience not in AUDIENCES:
+            # Default to an internal note (the pseudo-audience NOTE), unless the person may only post status updates.
             may_only_post_updates = self.may_post_update and not self.may_add_note
             audience = Visibility.STAKEHOLDER if may_only_post_updates else NOTE
         text = "" if audience == NOTE else self.default_update_text
@@ -117,6 +118,6 @@ class ComposerForm(UpdateForm):
 
     def clean(self) -> None:
         if not self.is_note:
-            self.errors.pop("occurred_at", None)  # hidden for updates
+            self.errors.pop("occurred_at", None)  # only notes show this field, so ignore its errors for a status update
             if self.files:
                 self.add_error(None, "Only internal notes can have attachments. Nothing was posted.")

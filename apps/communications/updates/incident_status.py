@@ -33,13 +33,12 @@ from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.timeline import entries
 from apps.timeline.models import Event, Visibility
 
-S = IncidentState
 START_EVENT_BY_PHASE = {
-    S.INVESTIGATING: events.DECLARED.name,
-    S.IDENTIFIED: events.IDENTIFIED.name,
-    S.ROLLING_BACK: events.RECOVERY_STARTED.name,
-    S.MONITORING: events.MONITORING_STARTED.name,
-    S.RESOLVED: events.RESOLVED.name,
+    IncidentState.INVESTIGATING: events.DECLARED.name,
+    IncidentState.IDENTIFIED: events.IDENTIFIED.name,
+    IncidentState.ROLLING_BACK: events.RECOVERY_STARTED.name,
+    IncidentState.MONITORING: events.MONITORING_STARTED.name,
+    IncidentState.RESOLVED: events.RESOLVED.name,
 }
 OUTAGE_STATES = ("major_outage", "partial_outage")
 TIMELINE_PADDING = timedelta(minutes=2)
@@ -113,9 +112,11 @@ def build_status(
 ) -> IncidentStatus:
     """Build the status page of an incident. Expects its service and environment to be loaded.
 
-    Includes external updates and all milestones. With `public`, only public updates and no milestones of runs.
-    `anonymous` is for share links. A duplicate's link shows the survivor's state and its entries since the merge,
-    but not its title, components or earlier entries, which were never shared through this link.
+    `public` omits stakeholder updates and the progress of rollback runs. `anonymous` means that the reader came through
+    a share link instead of signing in.
+
+    If the incident was merged into another (the survivor), the page shows the survivor's state and its entries since
+    the merge. It omits the survivor's title, components and earlier entries, which were never shared with this reader.
     """
     now = now or timezone.now()
     updates = _list_updates(incident, public=public, anonymous=anonymous)
@@ -134,7 +135,7 @@ def build_status(
     show_error_rate = chart.is_failing and not incident.resolved_at
 
     timeline = _build_timeline(updates, milestones)
-    next_update_at = incident.next_update_at if incident.state != S.RESOLVED else None
+    next_update_at = incident.next_update_at if incident.state != IncidentState.RESOLVED else None
     return IncidentStatus(
         incident=incident,
         phases=_build_phases(incident, phase_starts),
@@ -150,13 +151,19 @@ def build_status(
 
 
 def _list_updates(incident: Incident, *, public: bool, anonymous: bool) -> list[Update]:
-    """Return the external updates, oldest first, with those of duplicates that the same readers could already see."""
+    """Return the updates for the incident's status page, oldest first. `public` omits stakeholder updates.
+
+    After a merge, the duplicate shows the surviving incident's later updates, and the survivor shows the duplicate's.
+    """
     is_own = Q(incident=incident)
-    is_progress_update = ~Q(phase=S.RESOLVED)  # a duplicate's resolution says nothing about the survivor
+    # A duplicate's resolution must not suggest that the survivor is resolved.
+    is_progress_update = ~Q(phase=IncidentState.RESOLVED)
     if incident.merged_into_id:
         is_from_survivor = Q(incident=incident.merged_into_id, created_at__gte=incident.merged_at)
         condition = (is_own & is_progress_update) | is_from_survivor
     else:
+        # A merge must not widen access. A duplicate's non-public updates are shown only to signed-in readers, and only
+        # if both incidents are in the same environment.
         was_readable = Q(audience=Visibility.PUBLIC)
         if not anonymous:
             was_readable |= Q(incident__environment=incident.environment_id)
@@ -178,7 +185,7 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
             timeline.append(TimelineEntry(anchor, source.label, source.text, source.created_at, milestone=source.name))
             continue
         follows_resolved_milestone = bool(timeline) and timeline[-1].milestone == "resolved"
-        if source.phase == S.RESOLVED and follows_resolved_milestone:
+        if source.phase == IncidentState.RESOLVED and follows_resolved_milestone:
             timeline.pop()
         anchor = f"update-{source.pk}"
         timeline.append(TimelineEntry(anchor, source.phase_label, source.text, source.created_at, source.corrected_at))
@@ -188,12 +195,12 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
 def _get_phase_text(incident: Incident, milestones: list[Milestone]) -> str:
     """Return the sentence under the title. A delayed or failed run takes precedence over the phase's description."""
     latest = milestones[-1] if milestones else None
-    if incident.state == S.RESOLVED:
+    if incident.state == IncidentState.RESOLVED:
         if _was_resolved_while_failing(milestones):
             return ENDED_WHILE_FAILING
     elif latest and latest.name in SETBACKS:
         return f"{latest.text} {STILL_OPEN}"
-    return PHASES[S(incident.state)]
+    return PHASES[IncidentState(incident.state)]
 
 
 def _was_resolved_while_failing(milestones: list[Milestone]) -> bool:
@@ -203,7 +210,7 @@ def _was_resolved_while_failing(milestones: list[Milestone]) -> bool:
 
 def _get_suspect_release(incident: Incident) -> Deployment | None:
     """Return the release to mark on the chart, or None while the cause is still being investigated."""
-    if incident.state == S.INVESTIGATING:
+    if incident.state == IncidentState.INVESTIGATING:
         return None
     return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
@@ -216,18 +223,20 @@ def _get_phase_starts(incident: Incident) -> dict[str, datetime]:
     starts = {event.kind: event.occurred_at for event in phase_events.order_by("seq")}
     if incident.resolved_at is None:
         return starts
-    # The end time can be backdated to before some phases were recorded.
-    earlier = {kind: started_at for kind, started_at in starts.items() if started_at <= incident.resolved_at}
-    return {events.DECLARED.name: incident.started_at, **earlier, events.RESOLVED.name: incident.resolved_at}
+    # The resolution time can be backdated, so drop the phases that were recorded after it.
+    valid_starts = {kind: started_at for kind, started_at in starts.items() if started_at <= incident.resolved_at}
+    valid_starts.setdefault(events.DECLARED.name, incident.started_at)
+    valid_starts[events.RESOLVED.name] = incident.resolved_at
+    return valid_starts
 
 
 def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list[Phase]:
     """Return all five phases in order. Once the incident is resolved, every phase is past."""
     order = list(START_EVENT_BY_PHASE)
-    current_index = order.index(S(incident.state))
+    current_index = order.index(IncidentState(incident.state))
     phases = []
     for index, phase in enumerate(order):
-        if index < current_index or incident.state == S.RESOLVED:
+        if index < current_index or incident.state == IncidentState.RESOLVED:
             state = "past"
         else:
             state = "current" if index == current_index else "next"
@@ -239,40 +248,47 @@ def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list
 def _list_impacts(
     incident: Incident, phase_starts: dict[str, datetime], now: datetime, *, is_primary_healthy: bool
 ) -> list[ServiceImpact]:
-    """Return the impact on each affected environment.
+    """Return the status page's impact bar for each affected environment.
 
-    If there is only one, it is shown as recovering as soon as it measures healthy during the rollback.
+    `is_primary_healthy` says whether the incident's primary environment currently measures healthy. If so, and no other
+    environment is affected, it is shown as recovering even though the rollback is still running.
     """
     statuses = list_statuses(incident)
-    marks = affected.list_component_marks(incident)
-    is_recovering = incident.state == S.ROLLING_BACK and is_primary_healthy
+    affected_components = affected.list_component_marks(incident)
+    is_recovering = incident.state == IncidentState.ROLLING_BACK and is_primary_healthy
     if is_recovering and len(statuses) == 1:
         [only_status] = statuses
         if not only_status.is_mitigated:
             statuses = [replace(only_status, state=RECOVERING)]
 
-    service_counts = Counter(status.environment.service_id for status in statuses)
-    end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now  # never in the future
+    environment_counts = Counter(status.environment.service_id for status in statuses)
+    bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
     impacts = []
     for status in statuses:
         service = status.environment.service
-        name = service.name if service_counts[service.pk] == 1 else str(status.environment)
+        is_service_name_unambiguous = environment_counts[service.pk] == 1
+        name = service.name if is_service_name_unambiguous else str(status.environment)
         components = [
-            affected.format_component(component.name, impact) for owner, component, impact in marks if owner == service
+            affected.format_component(component.name, impact)
+            for component_service, component, impact in affected_components
+            if component_service == service
         ]
         segments = _build_segments(incident, status, phase_starts, now)
-        impacts.append(ServiceImpact(name, components, status.state, segments, incident.started_at, end))
+        impacts.append(ServiceImpact(name, components, status.state, segments, start=incident.started_at, end=bar_end))
     return impacts
 
 
 def _build_segments(
     incident: Incident, status: EnvironmentStatus, phase_starts: dict[str, datetime], now: datetime
 ) -> list[dict[str, str | datetime]]:
-    """Build the impact bar: a segment for the incident itself, then a degraded one from the start of monitoring."""
+    """Return the coloured segments of one environment's impact bar: "failing" (outage) or "partly" (degraded).
+
+    If the environment is mitigated, the bar shows it as degraded from the time that monitoring started.
+    """
     until = min(incident.resolved_at or now, status.affected.recovered_at or now)
     initial_state = "failing" if status.affected.effective_impact in OUTAGE_STATES else "partly"
     monitoring_since = None
-    if incident.state in (S.MONITORING, S.RESOLVED) and status.is_mitigated:
+    if incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED) and status.is_mitigated:
         monitoring_since = phase_starts.get(events.MONITORING_STARTED.name)
 
     if monitoring_since is None or monitoring_since > until:

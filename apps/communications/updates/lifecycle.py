@@ -41,9 +41,9 @@ def post_update(
 ) -> Update | ApprovalRequest:
     """Post an update to an audience (internal, stakeholder or public), optionally scheduling the next one.
 
-    An external update satisfies the current deadline and replaces or clears it. An internal update leaves the deadline
-    unchanged and may name a chat `channel` to post in as well. `phase` defaults to the incident's state. The same text
-    from the same person within 30 seconds returns the existing update.
+    An external update resets the time at which the next update is due, or clears it without `next_update_minutes`. An
+    internal update leaves that time unchanged and may name a chat `channel` to post in as well. `phase` defaults to the
+    incident's state. The same text from the same person within 30 seconds returns the existing update.
 
     If a rule requires approval, nothing is posted and the approval request is returned. Raises ForbiddenError or
     InvalidInputError.
@@ -63,7 +63,7 @@ def post_update(
     duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
         return duplicate
-    get_next_update_at(incident, next_update_minutes)  # validate before requesting approval
+    get_next_update_at(incident, next_update_minutes)  # called only to reject a bad interval before requesting approval
     if policy_decision := approval.get_required_approval(incident, audience):
         return approval.request_approval(
             incident, fields, by=by, next_update_minutes=next_update_minutes, policy_decision=policy_decision

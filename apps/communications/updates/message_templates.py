@@ -45,15 +45,15 @@ class MessageTemplate:
 
 
 def list_templates(incident: Incident) -> list[MessageTemplate]:
-    """Return the templates from the playbooks of the incident's runs, newest first, else from all published ones.
+    """Return the message templates of the playbooks used by the incident's runs, newest run first.
 
-    Live metrics are left as placeholders; `render_template` fills them in.
+    If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
     """
     runs = scope.get_runs(incident).select_related("revision", "target", "previous", "requester")
-    latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # earlier runs add no templates
+    latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[str, MessageTemplate] = {}
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
-        # A roll-forward has no templates and does not hide those of the rollback.
+        # Templates accumulate by name, so a newer run without any (a roll-forward) does not hide an older run's.
         _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
     if not templates:
         variables = _get_incident_variables(incident, None)
@@ -72,11 +72,11 @@ def fill_template(message: Message, definition: Definition, variables: dict[str,
     """Fill in one of the playbook's messages. `variables` override the defaults of the playbook's inputs."""
     variables = {**_get_playbook_variables(definition), **variables}
     return MessageTemplate(
-        message.name,
-        message.audience.value,
-        _fill_variables(message.text, variables),
-        definition.update_cadence_minutes,
-        _fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
+        name=message.name,
+        audience=message.audience.value,
+        text=_fill_variables(message.text, variables),
+        cadence_minutes=definition.update_cadence_minutes,
+        channel=_fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
     )
 
 
@@ -110,7 +110,10 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
 
 
 def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
-    """Return the template variables. Without a rollback, the prime suspect and the default target are used."""
+    """Return the variables for message templates. `release` is the faulty deployment and `target` the one to restore.
+
+    Without a rollback, they are the deployment most likely to have caused the incident and the default rollback target.
+    """
     target: Deployment | None
     if rollback:
         release = rollback.previous
@@ -140,7 +143,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         "organisation.name": incident.organisation.name,
         "time.now": f"{timezone.localtime():%H:%M %Z}",
     }
-    deployments_by_prefix = {"release": release, "previous": release, "target": target}
+    deployments_by_prefix = {"release": release, "previous": release, "target": target}  # "previous" is an alias
     for prefix, deployment in deployments_by_prefix.items():
         if deployment:
             variables[f"{prefix}.version"] = deployment.version
@@ -197,7 +200,7 @@ class FormattedMeasurement:
 def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
     """Return the current error rate. Calls providers, so it must not run inside a transaction.
 
-    Falls back to the external probe if no connected provider can measure it.
+    Falls back to the portal's own synthetic checks only if no connected provider offers an error rate check.
     """
     problems = []
     monitoring_links = (
@@ -205,6 +208,7 @@ def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
     )
     for link in monitoring_links:
         provider = registry.get_provider(link.connection.provider)
+        # UNIT_BY_CHECK lists the provider checks that report an error rate.
         check_name = next((check.name for check in provider.checks if check.name in UNIT_BY_CHECK), None)
         if check_name is None:
             continue

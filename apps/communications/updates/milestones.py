@@ -103,7 +103,10 @@ class Milestone:
 
 
 def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Milestone]:
-    """Return the incident's milestones, oldest first. Without `include_runs`, only changes of the incident's state."""
+    """Return the automatic entries of the incident's status timeline, derived from audit events, oldest first.
+
+    `include_runs` adds the progress of rollback runs and of groups of coordinated runs to the incident's state changes.
+    """
     kinds = list(INCIDENT_MILESTONES)
     if include_runs:
         kinds.extend(RUN_MILESTONES | GROUP_MILESTONES)
@@ -113,7 +116,7 @@ def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Mi
     group_ids = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
     event_rows = (EventRow(*values) for values in events.values_list(*EVENT_FIELDS))
 
-    names_by_subject: dict[str, list[str]] = defaultdict(list)
+    names_by_subject: dict[str, list[str]] = defaultdict(list)  # the milestones so far of each incident, run or group
     milestones: list[Milestone] = []
     for name, subject_id, event in _name_events(event_rows, group_ids):
         if not _is_milestone(name, event.kind, names_by_subject[subject_id]):
@@ -121,17 +124,20 @@ def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Mi
         names_by_subject[subject_id].append(name)
         run_kind = run_kinds.get(subject_id, "rollback")
         milestone = Milestone(number=len(milestones) + 1, name=name, created_at=event.occurred_at, run_kind=run_kind)
-        if event.stages:
+        if event.stages:  # the number of stages of a coordinated rollback
             milestone = replace(milestone, stage=event.stage, stages=event.stages)
         milestones.append(milestone)
 
-    if incident.resolved_at and incident.resolved_at < incident.declared_at:
+    if incident.resolved_at and incident.resolved_at < incident.declared_at:  # entered after it had ended
         return _backdate(milestones, incident.started_at, incident.resolved_at)
     return milestones
 
 
 def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_runs: bool) -> list[Milestone]:
-    """Return a duplicate's milestones without any resolution, then the merge, then the survivor's since the merge."""
+    """Return the milestones of an incident (`duplicate`) that was merged into another (`survivor`).
+
+    They are its own except for any resolution, then the merge itself, then the survivor's from that time on.
+    """
     assert duplicate.merged_at is not None
     own = list_milestones(duplicate, include_runs=include_runs)
     inherited = list_milestones(survivor, include_runs=include_runs)
@@ -142,25 +148,27 @@ def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_r
 
 
 def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> Iterator[tuple[str, str, EventRow]]:
-    """Yield (milestone name, subject ID, event). `group_ids` maps run IDs to their coordinated rollback's ID.
+    """Translate audit events into status timeline milestones, yielding (milestone name, subject ID, event).
 
-    Events of a run in such a group are skipped, except for freezes and failed follow-up checks. The group does not
-    record those itself, so they are attributed to it.
+    A group is a coordinated rollback of several runs, and `group_ids` maps each such run to its group. The group's own
+    events stand in for those of its runs. It records none for deployment freezes or failed follow-up checks, so those
+    run events are reported with the group as their subject.
     """
-    frozen_group_ids = set()
+    frozen_group_ids = set()  # groups that a deployment freeze has blocked since their last own event
     for event in events:
         group_id = group_ids.get(event.subject_id)
         if event.kind in GROUP_MILESTONES:
             frozen_group_ids.discard(event.subject_id)
             if name := _name_group_event(event):
                 yield name, event.subject_id, event
-        elif group_id is None:
+        elif group_id is None:  # an event of the incident or of a standalone run
             name = INCIDENT_MILESTONES.get(event.kind) or RUN_MILESTONES[event.kind]
             yield name, event.subject_id, event
         elif event.kind in FREEZE_EVENT_KINDS:
             frozen_group_ids.add(group_id)
             yield "delayed", group_id, event
         elif event.kind == run_events.ATTEMPT_INTENDED.name and group_id in frozen_group_ids:
+            # The run is calling its provider again, so the freeze no longer blocks it.
             frozen_group_ids.remove(group_id)
             yield "resumed", group_id, event
         elif event.kind == run_events.STAGE_FAILED.name:
@@ -183,21 +191,25 @@ def _backdate(milestones: list[Milestone], started_at: datetime, resolved_at: da
 
 
 def _is_milestone(name: str, event_kind: str, earlier_names: list[str]) -> bool:
-    """Return True if the event changes what stakeholders were last told about the same run or incident."""
+    """Return True if the candidate milestone `name` is news to readers of the status timeline.
+
+    `earlier_names` are the milestones already shown for the same run or incident, oldest first.
+    """
     previous_name = earlier_names[-1] if earlier_names else None
     is_repeat = name == previous_name
     was_announced = bool(earlier_names)
     has_started = "started" in earlier_names
     if name == "resumed":
+        # Every step start is a candidate, so report it only after a delay, and not while the run is undoing its steps.
         is_running_forward = has_started and "undoing" not in earlier_names
         return previous_name == "delayed" and is_running_forward
     if event_kind == run_events.CANCEL_REQUESTED.name:
-        # A queued run may end with this event. A started run is cancelled only once it has stopped.
+        # A cancel request can be the last event of a queued run. A started run reports its cancellation when it stops.
         is_waiting_to_start = was_announced and not has_started
         return is_waiting_to_start and not is_repeat
     if event_kind == group_events.CANCELLED.name:
         return was_announced  # stakeholders have not heard of a proposal that was never approved
     if name == "resolved":
-        return previous_name != "resolved_while_failing"
+        return previous_name != "resolved_while_failing"  # that milestone already announced the resolution
     may_repeat = name in ("monitoring", "next_stage")
     return may_repeat or not is_repeat
