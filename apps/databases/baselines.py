@@ -52,7 +52,7 @@ class LiveState:
 
     @property
     def baseline_status(self) -> BaselineStatus:
-        """The status of a baseline that is taken now."""
+        """How far a schema snapshot taken now can be trusted as the live release's. Only one at go-live is certain."""
         if self.has_newer_release:
             return BaselineStatus.SUPERSEDED
         if self.age <= MAX_GO_LIVE_DELAY:
@@ -78,7 +78,7 @@ def has_same_code(deployment: Deployment, other: Deployment) -> bool:
 
 
 def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate:
-    """Create or update the baseline of a period that was open throughout the reading. Call it in a transaction."""
+    """Record the reading as the schema (baseline) of the release that was live throughout it. Call in a transaction."""
     state = _get_live_state(period, reading.started_at)
     baseline, is_new = SchemaBaseline.objects.select_for_update().get_or_create(
         organisation_id=period.organisation_id,
@@ -97,7 +97,7 @@ def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate
 
 
 def list_compared_snapshot_ids(environments: QuerySet[Environment], database_key: str) -> set[UUID]:
-    """Return the snapshots that a verdict in these environments may compare with the present schema."""
+    """Return the IDs of the releases' schema snapshots that compatibility checks may compare with today's schema."""
     baselines = SchemaBaseline.objects.filter(environment__in=environments, database_key=database_key)
     usable = baselines.exclude(status=BaselineStatus.SUPERSEDED)
     return {snapshot_id for baseline in usable for snapshot_id in list_snapshot_ids(baseline)}
@@ -113,11 +113,13 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
     environment = period.environment
     live = period.deployment
     is_same_code = _match_same_code(live)
+    # Count from the code's first deployment, so that a restart or a redeployment does not make it look new.
     first_times = environment.deployments.filter(is_same_code).aggregate(
         deployed=Min("deployed_at"), served=Min("served_at")
     )
     first_live_at = first_times["served"] or period.started_at
     is_later_or_desired = Q(deployed_at__gt=first_times["deployed"]) | Q(pk=environment.desired_id)
+    # Other code is newer if it was deployed later, or if it is being rolled out now (`desired`).
     newer = environment.deployments.filter(is_later_or_desired, ~is_same_code)
     # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
     has_failed = live.verification_state == VerificationState.FAILED and not live.good
@@ -130,7 +132,7 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
 
 
 def _match_same_code(deployment: Deployment) -> Q:
-    """The filter that corresponds to `has_same_code`."""
+    """Return a filter for the deployment and any other with the same release, commit or image."""
     condition = Q(pk=deployment.pk)
     if deployment.release_id:
         condition |= Q(release=deployment.release_id)
@@ -142,8 +144,9 @@ def _match_same_code(deployment: Deployment) -> Q:
 
 
 def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Apply a further reading from the same period, and return whether the baseline changed."""
-    if baseline.status in (BaselineStatus.SUPERSEDED, BaselineStatus.UNHEALTHY):
+    """Update the schema recorded for a live release from a later reading, and return whether it changed."""
+    is_unreliable = baseline.status in (BaselineStatus.SUPERSEDED, BaselineStatus.UNHEALTHY)
+    if is_unreliable:  # it was taken after a newer release, or while this one was failing
         has_changed = _retake(baseline, reading, state)
     else:
         is_confirmed = _confirm_late(baseline, reading, state)
@@ -165,7 +168,11 @@ def _retake(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
 
 
 def _confirm_late(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Confirm a late snapshot if the release kept working for a while, or if it preceded the next migration."""
+    """Accept a schema snapshot that was taken well after go-live as the release's own. Return whether it was.
+
+    Such a snapshot may include the next release's migrations. It is accepted once the release has kept working with
+    it for a while, or once the schema changes, which suggests that those migrations ran only afterwards.
+    """
     if baseline.status != BaselineStatus.LATE:
         return False
     snapshot_age = reading.started_at - baseline.taken_at
@@ -178,7 +185,10 @@ def _confirm_late(baseline: SchemaBaseline, reading: SchemaReading, state: LiveS
 
 
 def _confirm_predecessor(period: LivePeriod, reading: SchemaReading) -> None:
-    """Confirm the replaced release's late snapshot if the new release's migrations evidently ran after it."""
+    """Mark the previous release's schema snapshot as conclusive if the schema has changed since it was taken.
+
+    A snapshot taken late may include the next release's migrations. A different schema now shows that they ran later.
+    """
     late = SchemaBaseline.objects.filter(
         environment=period.environment_id,
         database_key=reading.database_key,
@@ -189,11 +199,12 @@ def _confirm_predecessor(period: LivePeriod, reading: SchemaReading) -> None:
 
 
 def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Record a schema change just after go-live as a candidate. Return whether the baseline changed.
+    """Track a schema change seen just after a release went live. Return whether the release's baseline changed.
 
-    The candidate becomes the baseline's snapshot if no other release follows within CONFIRMATION_PERIOD.
+    The change may come from this release's migrations or the next one's, so it is first stored as a candidate. It
+    becomes the baseline's snapshot if no other release follows within CONFIRMATION_PERIOD.
     """
-    if not state.is_undisturbed:
+    if not state.is_undisturbed:  # there is a newer release, or this one appears to be failing
         return False
     last_seen_id = baseline.candidate_id or baseline.snapshot_id
     if state.age <= POST_DEPLOY_WINDOW and reading.snapshot_id != last_seen_id:
@@ -211,8 +222,9 @@ def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: L
 
 
 def _get_next_read_delay(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> timedelta | None:
-    """Return the time until the next follow-up, confirmation or incident read, or None if none is pending."""
-    delays = [follow_up - state.age for follow_up in FOLLOW_UP_DELAYS]
+    """Return the time until the live release's schema should be read again, or None if no extra read is needed."""
+    delays = [follow_up - state.age for follow_up in FOLLOW_UP_DELAYS]  # fixed times after go-live
+    # A snapshot taken late, or a change seen just after go-live (the candidate), needs a later read to confirm it.
     if baseline.status == BaselineStatus.LATE:
         delays.append(baseline.taken_at + CONFIRMATION_PERIOD - reading.started_at)
     if baseline.candidate_taken_at:

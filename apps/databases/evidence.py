@@ -134,7 +134,7 @@ def list_databases(environment_id: UUID) -> list[Database]:
 
 
 def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[UUID, CatalogueEvidence]:
-    """Return the evidence for each target by primary key, or nothing if the environment has no readable database.
+    """Return the schema changes since each rollback target, by target ID, or {} if there is no readable database.
 
     One query without a database. Otherwise the number of queries does not depend on the number of targets.
     """
@@ -148,6 +148,7 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
     for target in targets:
         results = [database_results[target.pk] for database_results in results_by_database]
         changes = _assess_changes(results, _filter_applicable(exemptions, target))
+        # A gap is a reason why the list of changes may be incomplete. Only the first is reported.
         gaps = [result.gap for result in results if result.gap]
         if any(assessed.is_unknown for assessed in changes):
             gaps.append(Gap.UNREADABLE)
@@ -163,7 +164,10 @@ def _was_read_later(database: Database, other: Database) -> bool:
 def _compare_targets(
     database: Database, targets: Sequence[Deployment], replaced: Deployment
 ) -> dict[UUID, DatabaseChanges]:
-    """Return the database's schema changes since each target's baseline, by target ID."""
+    """Return the database's schema changes since each rollback target was live, by target ID.
+
+    A baseline is the schema that was recorded while a release was live. `replaced` is the release to roll back from.
+    """
     if database.read_at is None:
         return {target.pk: DatabaseChanges(gap=Gap.NOT_READ) for target in targets}
     stored = SchemaBaseline.objects.filter(environment=replaced.environment_id, database_key=database.key)
@@ -193,11 +197,11 @@ def _select_baseline(baselines: Iterable[SchemaBaseline], target: Deployment) ->
 
 
 def _is_current(read_at: datetime, baselines: Iterable[SchemaBaseline], replaced: Deployment) -> bool:
-    """Return True if the present schema was read after the live release, and any stuck one, was deployed."""
+    """Return True if the schema read at `read_at` is recent enough to include the latest release's migrations."""
     live_baseline = next((baseline for baseline in baselines if baseline.live_period.ended_at is None), None)
     if live_baseline is None or read_at < live_baseline.taken_at:
         return False
-    # The release being replaced differs from the live one if its rollout is stuck.
+    # `replaced` is the release to roll back from. If its rollout is stuck, it is not live but may have migrated.
     is_replaced_live = live_baseline.live_period.deployment_id == replaced.pk
     return is_replaced_live or read_at >= replaced.created_at
 
@@ -209,10 +213,11 @@ def _compare_baseline(
     *,
     is_current: bool,
 ) -> DatabaseChanges:
-    """Return the schema changes since the baseline, with the reason why they may be incomplete, if there is one."""
+    """Return the changes since a release's recorded schema (`baseline`), and why they may be incomplete (`gap`)."""
     if baseline is None:
         return DatabaseChanges(gap=Gap.NO_BASELINE)
-    # If the database is back at the schema with which the release went live, the candidate no longer matters.
+    # A baseline can have a second snapshot, taken just after go-live. Both are compared, unless the database is back
+    # at the first.
     is_reverted = baseline.snapshot_id == database.snapshot_id
     snapshot_ids = [baseline.snapshot_id] if is_reverted else list_snapshot_ids(baseline)
     changes = [change for snapshot_id in snapshot_ids for change in changes_by_snapshot.get(snapshot_id, ())]
@@ -242,8 +247,9 @@ def _assess_changes(
 
 
 def _find_exemption(change: SchemaChange, exemptions: Iterable[SchemaExemption]) -> SchemaExemption | None:
-    """Return the exemption that covers a change. Migration history matters only if migrations run at start-up."""
+    """Return the exemption that declares this schema change harmless, or None."""
     if change.key.startswith(HISTORY_KEY_PREFIX):
+        # A change to the migration history affects only code that runs migrations at start-up.
         matches = (exemption for exemption in exemptions if exemption.kind == ExemptionKind.NO_STARTUP_MIGRATIONS)
     else:
         matches = (exemption for exemption in exemptions if exemption.object_key in change.affected_keys)

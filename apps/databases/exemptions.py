@@ -83,7 +83,7 @@ def record_exemption(
     if existing := _find_existing(exemption):
         return existing
     _require_applicable(exemption)
-    # Only the readiness check reads NO_DATABASE, so it changes no plan.
+    # An exemption that removes a risk from plans needs a second approver. NO_DATABASE affects only readiness checks.
     changes_plans = exemption.kind != ExemptionKind.NO_DATABASE
     if changes_plans:
         pending_change = request_second_approval(_build_change(exemption), by=by)
@@ -107,7 +107,7 @@ def apply_approved_exemption(by: Person, payload: Mapping[str, Any]) -> None:
 
 @transaction.atomic
 def revoke_exemption(exemption: SchemaExemption, *, by: Actor) -> None:
-    """Delete the exemption. That only tightens later plans, so it needs no second approver. Idempotent."""
+    """Delete the exemption. That only makes later plans stricter, so it needs no second approver. Idempotent."""
     environment = lock_environment(exemption.environment)
     may_manage_exemptions(by, environment).raise_if_denied()
     deleted_count, _ = SchemaExemption.objects.filter(pk=exemption.pk).delete()
@@ -176,17 +176,17 @@ def _build_change(exemption: SchemaExemption) -> SensitiveChange:
     environment = exemption.environment
     scope = "that release" if exemption.deployment else "any release"
     return SensitiveChange(
-        EXEMPTION_CHANGE_KIND,
-        environment,
-        f"Record for {environment} that {exemption.statement}",
-        {
+        action=EXEMPTION_CHANGE_KIND,
+        subject=environment,
+        title=f"Record for {environment} that {exemption.statement}",
+        arguments={
             "environment": str(environment.pk),
             "kind": str(exemption.kind),
             "object_key": exemption.object_key,
             "deployment": str(exemption.deployment_id or ""),
             "reason": exemption.reason,
         },
-        frozenset({APPROVE_DESTRUCTION}),
+        affected_permissions=frozenset({APPROVE_DESTRUCTION}),
         detail=f"Rollbacks to {scope} will no longer need this risk accepted. Reason: {exemption.reason}",
     )
 

@@ -114,7 +114,7 @@ class SchemaExemption(OrganisationRow):
 
     @property
     def statement(self) -> str:
-        """What is stated, as a clause."""
+        """The claim that the exemption makes, as a clause such as "there is no database"."""
         if self.kind == ExemptionKind.NO_DATABASE:
             return "there is no database"
         subject = self.deployment.version if self.deployment else "the code"

@@ -56,21 +56,22 @@ class ReadPool:
         self.started_count = 0
 
     def start_next(self) -> bool:
-        """Start at most one read, and return whether one was started. The most recently due source goes first."""
+        """Start at most one schema read, and return whether one was started."""
         if len(self.running) >= MAX_CONCURRENT_READS:
             return False
         due = schedule.get_due_sources().exclude(connection__runner__in=schedule.get_busy_runner_ids())
         running_retries = [read for read in self.running if read.source.failure_count > 0]
-        if len(running_retries) >= MAX_CONCURRENT_RETRIES:
+        if len(running_retries) >= MAX_CONCURRENT_RETRIES:  # failing databases must not occupy every thread
             due = due.filter(failure_count=0)
-        due = due.order_by("failure_count", "-next_read_at")  # so that a new release overtakes a backlog
+        # Healthy sources go first, then the most recently due, so that a new release overtakes a backlog.
+        due = due.order_by("failure_count", "-next_read_at")
         start_results = process_queue(due, self._try_start, lease=schedule.LEASE_DURATION, limit=1)
         return any(start_results)
 
     def wait_for_finished(self) -> list[StartedRead]:
         """Wait briefly for a read to end. Return those that have, and free their threads."""
-        release_connection()
-        wait([read.future for read in self.running], QUEUE_POLL_SECONDS, FIRST_COMPLETED)
+        release_connection()  # do not hold a database connection while waiting
+        wait([read.future for read in self.running], timeout=QUEUE_POLL_SECONDS, return_when=FIRST_COMPLETED)
         finished = [read for read in self.running if read.future.done()]
         self.running = [read for read in self.running if read not in finished]
         return finished
@@ -86,10 +87,10 @@ class ReadPool:
 
 
 def read_due() -> int:
-    """Read the catalogues that are due, and return how many were attempted."""
+    """Read the schemas of the databases that are due, in threads, and return how many reads were attempted."""
     pool = ReadPool()
     while True:
-        run_phases(schedule.queue_changed)
+        run_phases(schedule.queue_changed)  # picks up releases and connections that changed during this loop
         has_started = pool.start_next()
         if has_started:
             continue
@@ -131,7 +132,7 @@ def _read(source: SchemaSource) -> None:
 
 
 def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -> None:
-    """Read the schema, update the live releases' baselines, and store its comparisons with earlier snapshots."""
+    """Read the database schema, record it for the live releases, and compare it with earlier releases' schemas."""
     open_periods = LivePeriod.objects.filter(environment__in=environments, ended_at=None)
     period_ids = list(open_periods.values_list("pk", flat=True))
     started_at = timezone.now()
@@ -139,7 +140,7 @@ def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
     reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at)
 
-    # A release that went live or was replaced during the read cannot claim its result.
+    # Attribute the schema only to releases that were live both before and after the read.
     periods = open_periods.filter(pk__in=period_ids).select_related("environment", "deployment").order_by("pk")
     with transaction.atomic():
         updates = {}
@@ -172,7 +173,10 @@ def _store_success(
     reading: SchemaReading,
     updates: dict[UUID, BaselineUpdate],
 ) -> None:
-    """Make the reading the present schema. Its comparisons are stored by now, so no verdict lacks one."""
+    """Store the reading as the source's current schema, end the lease, and report the affected environments.
+
+    Call it after storing the reading's comparisons with earlier snapshots, which compatibility checks rely on.
+    """
     is_stored = schedule.release(
         source,
         delay=_get_next_read_delay(list(updates.values())),
@@ -182,10 +186,12 @@ def _store_success(
         error="",
         failure_count=0,
     )
-    if not is_stored:
+    if not is_stored:  # another worker has taken over the lease
         return
+    # `source` still holds the values from before this read. A new schema or a recovery affects every environment.
     is_same_schema = source.snapshot_id == reading.snapshot_id and source.database_key == reading.database_key
-    if is_same_schema and not source.failure_count:
+    has_recovered = source.failure_count > 0
+    if is_same_schema and not has_recovered:
         notify_target_listeners([pk for pk, update in updates.items() if update.has_changed])
     else:
         notify_target_listeners([environment.pk for environment in environments])

@@ -64,7 +64,10 @@ def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: ob
 
 
 def get_changed_bindings() -> QuerySet[EnvironmentConnection]:
-    """Return the bindings for whose live deployment and connection version no read has been queued."""
+    """Return the database connections of environments whose live release or connection changed since the last read.
+
+    A read that has been queued for the change already counts.
+    """
     queued = SchemaSource.objects.filter(
         connection=OuterRef("connection"),
         queued_connection_version=OuterRef("connection__version"),
@@ -110,6 +113,7 @@ def release(source: SchemaSource, *, delay: timedelta, **fields: object) -> bool
 
 
 def _queue(connection: Connection) -> None:
+    """Make a read of the connection's schema due now, and note the state it is for, to detect later changes."""
     live_ids = get_active_bindings().filter(connection=connection).values_list("environment__live", flat=True)
     SchemaSource.objects.update_or_create(
         organisation_id=connection.organisation_id,

@@ -67,6 +67,7 @@ def delete_unused(organisation_id: UUID) -> None:
 
 
 def _compare(earlier: SchemaSnapshot, present: CatalogueSnapshot) -> list[SchemaChange]:
+    """Return the changes from the earlier schema to the present one, except those that are known to be compatible."""
     try:
         catalogue = CatalogueSnapshot.from_json(zlib.decompress(earlier.content))
     except InvalidSnapshotError:  # stored by another version

@@ -32,6 +32,7 @@ def get_database_key(connection: Connection) -> str:
     """Return a digest that identifies the connection's database. It survives new credentials and a new role."""
     provider = registry.get_provider(connection.provider)
     accounts = provider.accounts(credentials.build_config(connection, {}))
+    # Prefer the provider's own identification of the database, which needs no credentials, to the raw settings.
     identity = [accounts[0].as_json()] if accounts else [connection.base_url, connection.settings]
     # A private address can mean a different server behind each runner.
     document = json.dumps([identity, str(connection.runner_id)], sort_keys=True)

@@ -55,8 +55,9 @@ class FaultControls:
         self.path = f"faults?{urlencode({'mark': self.mark})}"
 
     def get_armed(self) -> ArmedFault | None:
-        """Return the armed fault, or None."""
-        for rule in self.simulators.control(self.path):
+        """Return the demo fault that is currently injected into the simulator, with its hit count, or None."""
+        injected_rules = self.simulators.control(self.path)
+        for rule in injected_rules:
             for key, option in FAULT_OPTIONS.items():
                 if all(rule.get(name) == value for name, value in option.rule.items()):
                     return ArmedFault(key, option.label, rule["hits"])

@@ -33,6 +33,7 @@ def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, S
         return {}
     params = {"organisation": f"{team.slug}{STAGING}", "versions": list(STAGING_VERSIONS[team.slug])}
     providers = [slug for role, slug in DEDICATED_PROVIDERS.items() if team.connections.get(role) == slug]
+    # "join" creates an account. The "site" simulator serves the environment's public URL.
     return {slug: simulators.run_action(slug, "join", **params) for slug in (*providers, "site")}
 
 

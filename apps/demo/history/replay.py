@@ -123,7 +123,8 @@ class HistoryReplay:
                 preview_reviewed=True,
                 migrations=[],
             )
-            if not Environment.objects.filter(live=deployment).exists():  # a rollback has pinned production
+            # After a rollback, production is pinned and a new deployment does not go live automatically.
+            if not Environment.objects.filter(live=deployment).exists():
                 deployments.record_went_live(environment, deployment, by=SYSTEM, pinned=False)
         verify_release(deployment, self._find_outage(release, timestamp))
         if release.version == data.KNOWN_BAD_VERSION:
@@ -219,7 +220,7 @@ class HistoryReplay:
 
 
 def _list_releases(service_slug: str, region_name: str) -> list[data.PastRelease]:
-    """Return the service's releases since the region was added, and the region's earlier version, if it has one."""
+    """Return the service's releases that reached the region, including the `earlier_version` listed for the region."""
     earlier_versions = {
         region.name: region.earlier_version for region in data.REGIONS if region.service == service_slug
     }

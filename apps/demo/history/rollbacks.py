@@ -49,7 +49,8 @@ def replay_rollback(
     approval_seconds = 50 + 37 * (incident.number % 5)  # arbitrary, so that approval times vary between incidents
     approved_at = timestamp + timedelta(seconds=approval_seconds)
     with transaction.atomic():  # no worker may see the run before it has ended
-        with django_clock_at(timestamp):  # Postgres compares the request's expiry with the real time
+        # Backdate only Django's clock here: Postgres compares the request's expiry with the real time.
+        with django_clock_at(timestamp):
             run = proposals.propose(proposal_input, plan_draft)
         _backdate_proposal(run, timestamp)
         with backdated(approved_at):
@@ -69,6 +70,7 @@ def replay_group(
             drafts.append(group_proposals.MemberDraft(number, proposal_input, plan_draft))
 
     with transaction.atomic():  # no worker may see the runs before they have ended
+        # Backdate only Django's clock here: Postgres compares the request's expiry with the real time.
         with django_clock_at(timestamp):
             group = group_proposals.propose(drafts)
         RollbackGroup.objects.filter(pk=group.pk).update(proposed_at=timestamp)

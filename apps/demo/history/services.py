@@ -31,8 +31,12 @@ def create_production(
     simulators: Simulators,
     releases: Sequence[Mapping[str, object]],
 ) -> HostedEnvironment:
-    """Create a production environment with its own simulated hosting. It shares the chat connection of `portal`."""
+    """Create a production environment with its own simulated hosting.
+
+    `portal` is the demo's main production environment, whose chat connection and simulator URLs are reused.
+    """
     params = {"organisation": _get_account_name(spec.slug, region), "releases": releases}
+    # "join" creates an account on a simulator. "objects" describes what the account contains.
     account = simulators.run_action("vercel", "join", **params)
     site = simulators.run_action("site", "join", **params)["objects"]
     hosting = connections.connect(

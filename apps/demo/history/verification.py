@@ -33,7 +33,8 @@ class Outage:
         if timestamp < self.started_at:
             return 0
         max_failures = math.ceil(REQUESTS_PER_SAMPLE * self.failure_percent / 100)
-        return min(max_failures, (timestamp - self.started_at) // RAMP_INTERVAL + 1)
+        ramped_failures = (timestamp - self.started_at) // RAMP_INTERVAL + 1  # one more failure in each interval
+        return min(max_failures, ramped_failures)
 
 
 def verify_release(deployment: Deployment, outage: Outage | None = None) -> None:

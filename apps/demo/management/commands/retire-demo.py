@@ -23,13 +23,15 @@ class Command(BaseCommand):
         retired = people.retire_demo_accounts()
         for path in credential_files:
             path.unlink(missing_ok=True)
-        (settings.DATA_DIR / "was-set-up").touch()
+        (settings.DATA_DIR / "was-set-up").touch()  # marks it as a real installation
         self.stdout.write(f"Deactivated {retired.people} demo users and revoked {retired.tokens} tokens.")
+
+        format_command = settings.CALLED  # spells a command for this kind of installation
         administrators = Person.objects.filter(active=True, roles__permission_codes__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
                 f"{organisation.name} now has no administrator. To add one, run: "
-                f"{settings.CALLED('portal person create')} EMAIL --organisation {organisation.slug} --role "
+                f"{format_command('portal person create')} EMAIL --organisation {organisation.slug} --role "
                 "admin"
             )
-        self.stdout.write(f"Stop the demo if it is running, then start the portal with {settings.CALLED('up')}.")
+        self.stdout.write(f"Stop the demo if it is running, then start the portal with {format_command('up')}.")
