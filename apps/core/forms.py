@@ -38,9 +38,10 @@ def add_form_error(form: BaseForm, error: ApplicationError) -> None:
 
 def clean_or_raise(form: BaseForm) -> dict[str, Any]:
     """Return the bound form's cleaned data, or raise its first error as an InvalidInputError."""
-    for field_name, field_errors in form.errors.items():
-        raise InvalidInputError(str(field_errors[0]), field=field_name)
-    return form.cleaned_data
+    if not form.errors:
+        return form.cleaned_data
+    field_name, field_errors = next(iter(form.errors.items()))
+    raise InvalidInputError(str(field_errors[0]), field=field_name)
 
 
 class ReasonForm(Form):

@@ -61,7 +61,10 @@ def get_recent_chat_steps() -> QuerySet[Step]:
 
 
 def apply_update_deadlines() -> int:
-    """Set the next-update deadlines announced in playbook chat messages. Return how many were set."""
+    """Set incident deadlines from playbook chat messages that promise a next update. Return how many were set.
+
+    `_handle_chat_step` adds each step to the per-process cache `_handled_step_ids`, so that later calls skip it.
+    """
     steps = get_recent_chat_steps()
     step_ids = set(steps.values_list("pk", flat=True))
     unhandled_steps = (
@@ -78,7 +81,10 @@ def _handle_chat_step(step: Step) -> int:
 
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
-    """Yield each update announced by a playbook message, fulfilled by the next external update."""
+    """Yield a follow-up for each next update that a playbook message promised.
+
+    It is completed by the next external update, or else by resolving the incident.
+    """
     external_updates = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("created_at")
     for event in Event.objects.filter(incident=incident, kind=events.UPDATE_DEADLINE_SET.name).order_by("seq"):
         next_update = external_updates.filter(created_at__gt=event.occurred_at).first()
@@ -92,7 +98,8 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         else:
             fulfilled_at = incident.resolved_at
             evidence = "Incident resolved" if fulfilled_at else ""
-        yield FollowUp(f"Next update by {deadline.due_text}", "", due_at, fulfilled_at, evidence, url)
+        title = f"Next update by {deadline.due_text}"
+        yield FollowUp(title, owner="", due_at=due_at, completed_at=fulfilled_at, evidence=evidence, url=url)
 
 
 @transaction.atomic
@@ -102,7 +109,8 @@ def _apply_update_deadline(step: Step) -> int:
     Does nothing if it was set before, an external update has been posted since, or the incident is resolved.
     """
     planned_step = load_planned_steps(step.rollback)[step.position]
-    message = planned_step.build_call("").parameters.get("text", "")
+    provider_call = planned_step.build_call(part="")
+    message = provider_call.parameters.get("text", "")
     match = NEXT_UPDATE_RE.search(str(message))
     if match is None or step.finished_at is None or step.rollback.incident_id is None:
         return 0
@@ -124,12 +132,15 @@ def _apply_update_deadline(step: Step) -> int:
 
 
 def _build_entry(step: Step) -> StatusPageEntry:
-    """Build the entry from the provider's id for it, falling back to its title."""
+    """Return the external status page incident that a step created, identified by its ID there or else its title."""
     planned_step = load_planned_steps(step.rollback)[step.position]
     successful_attempts = step.attempts.filter(state__in=(AttemptState.SUCCEEDED, AttemptState.RECONCILED_APPLIED))
+    # An attempt's evidence is what the provider reported. Providers use different keys for the new incident's ID.
     evidence = successful_attempts.values_list("evidence", flat=True).first() or {}
-    external_id = evidence.get("incident") or evidence.get("id")
-    reference = external_id or planned_step.build_call("").parameters.get("name", "")
+    reference = evidence.get("incident") or evidence.get("id")
+    if not reference:
+        provider_call = planned_step.build_call(part="")
+        reference = provider_call.parameters.get("name", "")
     return StatusPageEntry(connection_id=planned_step.spec["connection"]["id"], reference=str(reference)[:120])
 
 

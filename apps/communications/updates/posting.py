@@ -130,15 +130,16 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
 
 
 def _build_commitment(incident: Incident, update: Update, next_update: Update | None) -> FollowUp:
-    """Return the follow-up for the next update that `update` announced. Resolving the incident also completes it."""
+    """Return the follow-up for `update`'s promise of a next update. Posting one or resolving completes it."""
     due_at = update.next_update_at
     title = f"Next update by {due_at:%H:%M} UTC"
     owner = update.author.name if update.author else ""
     if next_update:
         url = f"{incident.status_url}#update-{next_update.pk}"
-        return FollowUp(title, owner, due_at, next_update.created_at, next_update.text, url)
+        return FollowUp(title, owner, due_at, completed_at=next_update.created_at, evidence=next_update.text, url=url)
     evidence = "Incident resolved" if incident.resolved_at else ""
-    return FollowUp(title, owner, due_at, incident.resolved_at, evidence, f"{incident.get_absolute_url()}#update")
+    url = f"{incident.get_absolute_url()}#update"
+    return FollowUp(title, owner, due_at, completed_at=incident.resolved_at, evidence=evidence, url=url)
 
 
 def list_due_updates(organisation_id: UUID) -> list[DueItem]:

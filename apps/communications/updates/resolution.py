@@ -41,13 +41,15 @@ def post_missing_resolutions() -> int:
 def get_unannounced_resolutions() -> QuerySet[Incident]:
     """Return the recently resolved incidents that were announced externally but have no resolution update."""
     external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
-    # Duplicates may have been announced. One that was merged after the resolution must not cause another.
+    # The announcement may have been made on a duplicate that was merged into this incident. Ignore duplicates merged
+    # after the resolution, so that a late merge does not trigger another resolution update.
     has_duplicates = Exists(
         Incident.objects.filter(merged_into=OuterRef("pk"), merged_at__lt=OuterRef("marked_resolved_at"))
     )
     has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
     may_be_announced = Exists(external_updates) | has_status_entry | has_duplicates
 
+    # `resolved_at` is when the impact ended and can be backdated. `marked_resolved_at` is when someone resolved it.
     is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
     resolved = Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
     pending_resolutions = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
@@ -61,20 +63,22 @@ def get_unannounced_resolutions() -> QuerySet[Incident]:
 
 @transaction.atomic
 def post_resolution(incident: Incident) -> int:
-    """Post the resolution to the widest audience informed so far, as the resolver. Return 1 if it is new.
+    """Post a "resolved" update to the widest audience informed so far, in the name of whoever resolved the incident.
 
-    Requests approval instead if the rules require it. Also creates the follow-up checklist.
+    Requests approval instead if the rules require it, and creates the follow-up checklist. Returns the number of
+    updates posted or submitted for approval: 1 or 0.
     """
     incident = lock_incident(incident.pk, incident.organisation_id)
     external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
     audiences = set(external_updates.values_list("audience", flat=True))
-    if playbook_messages.list_status_page_entries(incident):
+    if playbook_messages.list_status_page_entries(incident):  # a playbook announced it on an external status page
         audiences.add(Visibility.PUBLIC)
     if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
         return 0
     audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
     if _is_resolution_posted(incident, external_updates.filter(audience=audience)):
         return 0
+
     fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(incident)}
     actor = _get_resolver(incident)
     policy_decision = approval.get_required_approval(incident, audience)
@@ -93,7 +97,7 @@ def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool
 
     An earlier resolution does not count, because the incident may have been reopened since.
     """
-    # A duplicate's resolution says nothing about this incident.
+    # `updates` includes those of merged duplicates. Ignore their resolutions, which say nothing about this incident.
     relevant_updates = updates.filter(Q(incident=incident) | ~Q(phase=RESOLVED_PHASE))
     latest_update = relevant_updates.order_by("-created_at").first()
     return latest_update is not None and latest_update.phase == RESOLVED_PHASE
@@ -108,7 +112,7 @@ def _get_resolution_text(incident: Incident) -> str:
 def _create_follow_up_checklist(incident: Incident) -> None:
     """Create the follow-ups owed to external audiences: a summary within a day, and notice of any data loss."""
     if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
-        return  # checklists are deduplicated by title
+        return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
     due_at = database_now() + SUMMARY_DEADLINE
     items = [
         {
@@ -119,7 +123,7 @@ def _create_follow_up_checklist(incident: Incident) -> None:
     for loss in list_data_losses(incident)[:MAX_DATA_LOSS_ITEMS]:
         text = f"Notify affected users of data loss: {loss}"
         items.append({"text": text[:MAX_ITEM_LENGTH], "due_at": due_at})
-    lifecycle.create_checklist(incident, None, "External follow-ups", items, by=SYSTEM)
+    lifecycle.create_checklist(incident, rollback_id=None, title="External follow-ups", items=items, by=SYSTEM)
 
 
 def _get_resolver(incident: Incident) -> Person | System:

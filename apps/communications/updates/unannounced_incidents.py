@@ -35,10 +35,12 @@ def needs_public_decision(incident: Incident) -> bool:
     That is the case while the status page shows nothing about the incident, or only a generic problem notice.
     """
     open_page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
-    components = Component.objects.filter(environment__in=scope.get_environment_ids(incident)).filter(Exists(open_page))
+    affected_components = Component.objects.filter(environment__in=scope.get_environment_ids(incident))
+    public_components = affected_components.filter(Exists(open_page))
+    # A waiver records a decision not to publish. It does not settle an incident that customers can already see.
     is_undecided = Q(public_update_waiver=None) | Q(externally_visible=True)
     undecided = _get_without_public_update([incident.environment_id]).filter(is_undecided, pk=incident.pk)
-    return undecided.exists() and components.exists()
+    return undecided.exists() and public_components.exists()
 
 
 @transaction.atomic

@@ -33,6 +33,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
     email_matches = False
     if profile and profile.email:
         email_matches = profile.email.casefold() == request.person.email.casefold()
+    # A matching email address is enough. Otherwise the user must tick a box to confirm that they own the account.
     form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
     if request.method == "POST" and (email_matches or form.is_valid()):
         chat_account = accounts.link_account(token, by=request.person)

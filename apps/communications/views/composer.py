@@ -43,14 +43,17 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
 
 
 def _redirect_after_save(request: Request, url: str) -> HttpResponse:
-    """Redirect to `url`. The event tells static/js/composer.js to discard its draft."""
+    """Redirect to `url`. For htmx, also trigger the event that makes static/js/composer.js discard its draft."""
     if _is_htmx(request):
         return HttpResponse(status=204, headers={"HX-Trigger": "portal:composer-saved", "HX-Redirect": url})
     return redirect(url)
 
 
 def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpResponse:
-    """List the templates, or append the named one to the typed text."""
+    """Redisplay the composer with the list of message templates, or with the requested template inserted.
+
+    The template replaces the suggested default text, but is appended to text that the user typed.
+    """
     submitted_form.may_post_update.raise_if_denied()
     incident = submitted_form.incident
     values = {field.name: field.data for field in submitted_form if field.name in submitted_form.data}
@@ -80,7 +83,7 @@ def _render_composer(
     context = {**context, "incident": incident}
     if _is_htmx(request):
         return render(request, "communications/_composer.html", context, status=status)
-    context["strip"] = build_header_context(incident)
+    context["strip"] = build_header_context(incident)  # the incident header, which only the full page has
     return render(request, "communications/composer.html", context, status=status)
 
 

@@ -115,6 +115,7 @@ class ChatGroupsForm(forms.Form):
     groups = forms.CharField(required=False, strip=False)
 
     def clean_groups(self) -> dict[str, str]:
+        """Parse lines such as "@engineering-lead S0123" into a mapping of role slugs to chat group IDs."""
         lines = [line.split(maxsplit=1) for line in self.cleaned_data["groups"].splitlines() if line.strip()]
         if any(len(line) != 2 for line in lines):
             raise forms.ValidationError("Enter one role and one group ID per line. Nothing was changed.")
@@ -162,22 +163,25 @@ class StatusPageForm(forms.Form):
         names: dict[UUID, str],
         has_logo: bool,
     ) -> None:
+        """Add a name field per environment. `names` has the stored public component names by environment ID."""
         super().__init__(
             data, files, initial={"open": page.open, "intro": page.intro, "email_connection": page.mail_id}
         )
         if not has_logo:
             del self.fields["remove_logo"]
+
         connections = Connection.objects.active_in(page.organisation_id)
         email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
         field = self.fields["email_connection"]
         assert isinstance(field, forms.ModelChoiceField)
         field.queryset = connections.filter(pk__in=email_connection_ids)
+
         self.component_names = names
         # The list is searchable, so a POST covers only the environments whose fields were submitted.
         self.environments = [
             environment for environment in environments if not data or f"name_{environment.pk}" in data
         ]
-        suggest_service_names = page.pk is not None and not names
+        suggest_service_names = page.pk is not None and not names  # the page has no components yet
         for environment in self.environments:
             default_name = environment.service.name if suggest_service_names else ""
             self.fields[f"name_{environment.pk}"] = forms.CharField(
@@ -192,7 +196,7 @@ class StatusPageForm(forms.Form):
         """Return the content of the uploaded image, or None if no file was chosen."""
         if (upload := self.cleaned_data["logo"]) is None:
             return None
-        content: bytes = upload.read(MAX_LOGO_BYTES + 1)
+        content: bytes = upload.read(MAX_LOGO_BYTES + 1)  # the extra byte lets validation detect an oversized file
         try:
             validate_logo(content)
         except ApplicationError as error:
@@ -200,10 +204,14 @@ class StatusPageForm(forms.Form):
         return content
 
     def get_component_names(self, order: Iterable[Environment]) -> dict[UUID, str]:
-        """Return the names of the listed components in `order`. Environments not on the form keep their names."""
+        """Return each environment's public component name by environment ID, sorted like `order`.
+
+        Environments that were not on the form keep their stored name. A blank name hides the environment.
+        """
         submitted = {environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.environments}
         names = self.component_names | submitted
-        return {environment.pk: names[environment.pk] for environment in order if names.get(environment.pk, "").strip()}
+        ordered_names = {environment.pk: names.get(environment.pk, "") for environment in order}
+        return {environment_id: name for environment_id, name in ordered_names.items() if name.strip()}
 
 
 class CorrectionForm(forms.Form):
@@ -231,6 +239,7 @@ class ComponentSelectionForm(forms.Form):
     def __init__(
         self, data: QueryDict | None, *, components: Sequence[Component], selected_ids: Sequence[UUID] = ()
     ) -> None:
+        """List the components as choices of the "parts" field, or remove the field if there is nothing to choose."""
         super().__init__(data, initial={"parts": [str(component_id) for component_id in selected_ids]})
         field = self.fields["parts"]
         assert isinstance(field, forms.MultipleChoiceField)

@@ -62,7 +62,10 @@ class MaintenanceForm(forms.Form):
 def _get_initial(
     components: Sequence[Component], maintenance: Maintenance | None, window: ReleaseWindow | None
 ) -> dict[str, object]:
-    """Return initial values from the maintenance being edited or the release window, or default to tomorrow."""
+    """Return initial values from the maintenance being edited or the release window, or default to tomorrow.
+
+    "parts" is the form field for the affected components.
+    """
     if maintenance:
         selected_ids = [
             str(component_id) for component_id in maintenance.components.values_list("component_id", flat=True)

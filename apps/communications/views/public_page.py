@@ -44,7 +44,7 @@ EMBED_SNIPPET = '<script async src="{}" data-status="{}"></script>'  # for the o
 
 
 def _compute_etag(request: HttpRequest, slug: str) -> str:
-    """Return an ETag that changes with each external event, each settings change and each measurement period."""
+    """Return an ETag that changes with each external event and settings change, and periodically to refresh metrics."""
     page = public.get_open_page(slug)
     external_events = Event.objects.filter(organisation_id=page.organisation_id).exclude(visibility=Visibility.INTERNAL)
     latest_seq = external_events.aggregate(newest=Max("seq"))["newest"] or 0
@@ -147,6 +147,7 @@ def edit_page(request: Request) -> HttpResponse:
         request.POST or None,
         request.FILES or None,
         page=page,
+        # A GET shows only the search results. A POST may have fields for any environment.
         environments=environments if request.POST else search_results,
         names=component_names,
         has_logo=stored_logo is not None,

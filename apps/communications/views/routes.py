@@ -34,7 +34,7 @@ ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__nam
 
 @require_http_methods(["GET", "POST"])
 def route_list(request: Request) -> HttpResponse:
-    """List the routes, with a form to add one."""
+    """Show the notification rules (routes) with a form to add one, their destinations and the chat mention settings."""
     may(request.person, ADMINISTER).raise_if_denied()
     form = RouteForm(request.POST or None, person=request.person)
     if form.is_valid():
@@ -45,6 +45,7 @@ def route_list(request: Request) -> HttpResponse:
         else:
             messages.success(request, "Notification rule created. It takes effect with the next update.")
             return redirect("communications:routes")
+
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
     mention_policy = outbox.get_mention_policy(request.organisation.pk)
     mention_form = ChannelMentionForm(
@@ -53,19 +54,20 @@ def route_list(request: Request) -> HttpResponse:
             "here_severities": mention_policy.here_severities,
         }
     )
-    groups_by_chat = [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)]
+    role_groups_by_chat = [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)]
     context = {
         "form": form,
         "mention_form": mention_form,
         "channels": search_list(
             request,
             get_channel_inventory(request.person),
+            # Search by the destination's name, its connection (`by`) and what is sent there (`carries`).
             get_text=lambda channel: " ".join((channel.name, channel.by, *channel.carries)),
             singular="channel",
             plural="channels",
             page_param="channels_page",
         ),
-        "chats": groups_by_chat,
+        "chats": role_groups_by_chat,
         "routes": search_queryset(
             request,
             active_routes.select_related("connection", "service", "client"),
@@ -113,7 +115,7 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
-    """Show an incident's notifications with their delivery status, and the routes that lack the latest update."""
+    """Show an incident's notifications, and the notification rules (routes) that were not sent its latest update."""
     incident = get_internal_incident(request, pk)
     # Subscriber emails are shown as totals rather than listed individually.
     listed = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)

@@ -36,7 +36,7 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
     timezone.activate(get_organisation_time_zone(link.organisation))
     context = {
         **live.build_context(incident, oldest_first=live.is_oldest_first(request), audience=link.audience),
-        "cursor": stream.get_latest_seq(link.organisation_id),
+        "cursor": stream.get_latest_seq(link.organisation_id),  # the event after which live updates start
         "link": link,
         "token": word,
         "can_subscribe": subscriptions.get_email_connection(link.organisation) is not None,
@@ -60,7 +60,7 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
         response = anonymous_item_stream(
             link.organisation_id, incident_id, link.audience, cursor, allowed=_always_allow
         )
-    # Closes the stream once the link expires or is revoked, so no other access check is needed.
+    # This closes the stream once the link expires or is revoked, which is why `_always_allow` is safe above.
     stream.bind_credential(response, live.LINK_ADMISSION, str(link.pk))
     return response
 
@@ -109,7 +109,10 @@ def revoke_link(request: Request, pk: UUID, link_id: UUID) -> HttpResponse:
 
 
 def _get_last_seq_before_merge(incident: Incident) -> int:
-    """Return the survivor's last event that a duplicate's share link must not show, or 0 if it is not merged."""
+    """Return the sequence number of the merge target's last event before `incident` was merged into it, or 0.
+
+    A share link to the merged incident must show only the target's later events.
+    """
     if incident.merged_into_id is None:
         return 0
     earlier_events = Event.objects.for_incident(incident.merged_into_id).filter(recorded_at__lt=incident.merged_at)

@@ -36,9 +36,9 @@ def _get_announced_incident(page: public_page.PublicPage, incident_id: str) -> I
     for entry in page.ongoing:
         entry_ids = [str(incident.pk) for incident in (entry.incident, *entry.duplicates)]
         if entry.updates and incident_id in entry_ids:
-            return entry.titled_incident
+            return entry.titled_incident  # whichever of the merged incidents has a title that is already public
     message = "This incident has been resolved or is not on this status page."
-    raise NotFoundError(message, says=message)
+    raise NotFoundError(message, says=message)  # `says` replaces the generic text of the 404 page
 
 
 @login_not_required
@@ -86,7 +86,7 @@ def _render_subscription(
         "subscription": subscription,
         "form": form,
         "token": token,
-        "was_saved": "kept" in request.GET,
+        "was_saved": "kept" in request.GET,  # the redirect after a save appends ?kept
         "follows_nothing": subscription.has_selection and not subscription.components.exists(),
     }
     status = 422 if form.errors else 200
@@ -96,7 +96,10 @@ def _render_subscription(
 def _handle_subscribe_form(
     request: HttpRequest, organisation: Organisation, incident: Incident | None, link: Link | None = None
 ) -> HttpResponse:
-    """Show or process the subscribe form. On an error, redisplay it with the input preserved."""
+    """Show or process the form to subscribe to one incident or, if `incident` is None, to the whole status page.
+
+    `link` is the share link through which the visitor arrived, if they did not come from the public page.
+    """
     components = [] if incident else list(Component.objects.active().filter(organisation=organisation))
     form = SubscribeForm(request.POST or None, components=components)
     status = 200
@@ -120,7 +123,7 @@ def _handle_subscribe_form(
                 link=link,
             )
         except ApplicationError as error:
-            field_name = "address" if error.extra.get("field") else None
+            field_name = "address" if error.extra.get("field") else None  # show any field error at the email field
             form.add_error(field_name, error.message)
             status = error.status
         else:

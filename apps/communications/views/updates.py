@@ -35,7 +35,7 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     context = {
         **live.build_context(incident, oldest_first=live.is_oldest_first(request)),
-        "cursor": stream.get_latest_seq(request.organisation.pk),
+        "cursor": stream.get_latest_seq(request.organisation.pk),  # the event after which live updates start
         "can_see_internal": can_see_internal(request.person, incident),
         "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
         "unsubscribe_url": subscriptions.get_unsubscribe_url(request.person, incident),

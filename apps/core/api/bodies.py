@@ -49,7 +49,7 @@ def _validate_timestamp(value: datetime) -> datetime:
             "zone_missing", "Timestamp must include a time zone, for example 2026-08-18T14:02:00Z."
         )
     timestamp = parse_timestamp(value)
-    if timestamp is None:
+    if timestamp is None:  # outside the supported range
         raise PydanticCustomError("far_away", "Timestamp must be in the years 2000 to 2099.")
     return timestamp
 
@@ -64,16 +64,17 @@ def _parse_timestamp(value: object, handler: ValidatorFunctionWrapHandler) -> ob
     try:
         return datetimes.parse_timestamp(value)
     except ParseError as error:
-        raise PydanticCustomError("no_moment", "{why}", {"why": str(error)}) from None
+        raise PydanticCustomError("no_moment", "{why}", {"why": str(error)}) from None  # code for an invalid timestamp
 
 
 def _parse_minutes(value: object) -> object:
+    """Convert a duration given as text to minutes. Other values pass through to Pydantic."""
     if not isinstance(value, str):
         return value
     try:
         return durations.parse_duration("minutes", value)
     except ParseError as error:
-        raise PydanticCustomError("no_length", "{why}", {"why": str(error)}) from None
+        raise PydanticCustomError("no_length", "{why}", {"why": str(error)}) from None  # code for an invalid duration
 
 
 Timestamp = Annotated[  # the type of every datetime in a body
@@ -98,6 +99,7 @@ class OneOf:
     ) -> None:
         self.choices = tuple(str(choice) for choice in choices)
         self._any_case = any_case
+        # In a list filter, an unknown value just matches nothing. Custom names are resolved later, by the caller.
         self._allow_unknown = filter or custom_names
 
     def __get_pydantic_core_schema__(self, source: type[str], handler: GetCoreSchemaHandler) -> CoreSchema:
