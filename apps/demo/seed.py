@@ -83,7 +83,7 @@ def seed() -> None:
             staging_accounts = practice_environment.create_simulator_accounts(simulators, team)
             _seed_team(team, simulator_info, password_hash, staging_accounts)
         if team is MAIN_TEAM:
-            _seed_story(simulators)
+            _seed_history_and_incident(simulators)
         connections.check_new_connections(team)
         backfill_schema_baselines(team)
     _write_sign_ins(settings.DATA_DIR, password)
@@ -128,10 +128,10 @@ def _seed_team(
         _enable_signals(environment, people)
 
 
-def _seed_story(simulators: Simulators) -> None:
-    """Give the main team its history, status page and open incident, unless it already has that incident.
+def _seed_history_and_incident(simulators: Simulators) -> None:
+    """Give the main demo team its past activity, status page and open incident, unless that incident already exists.
 
-    The history takes many transactions. If it is interrupted, the next start skips the rest of it.
+    Creating the past activity is not atomic. If it was interrupted, it is left incomplete rather than repeated.
     """
     organisation = Organisation.objects.get(slug=MAIN_TEAM.slug)
     # Past incidents are backdated, so only the open one is newer than the organisation.
@@ -140,12 +140,13 @@ def _seed_story(simulators: Simulators) -> None:
     # Keyed by role, which is the local part of a demo user's email address.
     people = {person.email.partition("@")[0]: person for person in Person.objects.filter(organisation=organisation)}
     environments = Environment.objects.filter(organisation=organisation, name=MAIN_REGION)
-    portal = environments.select_related("service", "live").get(service__slug=MAIN_TEAM.service.slug)
-    if environments.count() == 1:  # the replay has not started, since it creates further services
-        HistoryReplay(portal, people).run(simulators)
+    main_environment = environments.select_related("service", "live").get(service__slug=MAIN_TEAM.service.slug)
+    has_no_history = environments.count() == 1  # HistoryReplay adds services, each with an environment in this region
+    if has_no_history:
+        HistoryReplay(main_environment, people).run(simulators)
     with transaction.atomic():
         _open_status_page(environments.select_related("service").order_by("service__name"), people["admin"])
-        _declare_incident(portal, people)
+        _declare_incident(main_environment, people)
 
 
 def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:
@@ -155,7 +156,7 @@ def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:
 
 
 def _grant_restore_approval(people: Mapping[str, Person]) -> None:
-    """If the team has no CTO, grant the permission to approve restores to the equivalent role."""
+    """If the team has no CTO, let its first fallback role approve restores. `people` is keyed by role slug."""
     if "cto" in people:
         return
     role_slug = next((slug for slug in CTO_FALLBACK_ROLES if slug in people), None)
@@ -176,13 +177,14 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
         rto_minutes=service_spec.rto_minutes,
         audience=service_spec.audience,
     )
-    site = simulator_info["site"]["organisations"][team.slug]["objects"]
+    simulated_site = simulator_info["site"]["organisations"][team.slug]["objects"]
+    version_endpoint = {"path": simulated_site["serving"]["path"], "header": "x-version"}
     environment = lifecycle.create_environment(
         service,
         by=SYSTEM,
         name="production",
-        public_url=simulator_info["site"]["base_url"] + site["path"],
-        serving={"path": site["serving"]["path"], "header": "x-version"},
+        public_url=simulator_info["site"]["base_url"] + simulated_site["path"],
+        serving=version_endpoint,
         connections={
             role: connections.connect(organisation, slug, simulator_info) for role, slug in team.connections.items()
         },
@@ -190,7 +192,7 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
     connections.connect_extra_providers(team, organisation, simulator_info)
     environment.probe = {
         "paths": list(service_spec.probe_paths),
-        "times": REQUESTS_PER_ROUND // len(service_spec.probe_paths),
+        "times": REQUESTS_PER_ROUND // len(service_spec.probe_paths),  # requests per path
         "every_seconds": PROBE_INTERVAL_SECONDS,
     }
     environment.save(update_fields=["probe"])
@@ -207,7 +209,7 @@ def _create_approval_rules(organisation: Organisation) -> None:
         rule for rule in TEAM_RULES[organisation.slug] if FORMER_RULE_NAMES.get(rule["name"]) not in existing_names
     ]
     create_missing_rules(organisation, rules)
-    create_missing_rules(organisation)
+    create_missing_rules(organisation)  # the default rules
 
 
 def register_releases(team: Team, environment: Environment, hosted_deployments: list[dict[str, Any]]) -> None:
@@ -324,14 +326,17 @@ def _update_team(team: Team, organisation: Organisation, simulator_info: Simulat
     """Point an existing demo team at the simulators' current URLs, and add what an older demo lacked."""
     connections.update_connections(team, organisation, simulator_info)
     _create_approval_rules(organisation)
-    if not organisation.holiday_region:  # an older demo without team profiles
+    has_profile = bool(organisation.holiday_region)  # applying a team profile sets the region
+    if not has_profile:
         team_profiles.backfill_profile(organisation)
+
     path = simulator_info["site"]["organisations"][organisation.slug]["objects"]["path"]
     base_url = simulator_info["site"]["base_url"]
     Environment.objects.filter(organisation=organisation, kind="production").update(public_url=base_url + path)
-    if team is MAIN_TEAM:
+    if team is MAIN_TEAM:  # it has additional services
         update_public_urls(organisation, base_url)
-    if organisation.slug in practice_environment.STAGING_VERSIONS:
+    has_practice_staging = organisation.slug in practice_environment.STAGING_VERSIONS
+    if has_practice_staging:
         staging = Environment.objects.filter(organisation=organisation, name=practice_environment.STAGING)
         staging = staging.exclude(public_url="")  # in an older demo, it may have no simulated site
         staging.update(public_url=f"{base_url}/{organisation.slug}{practice_environment.STAGING}")

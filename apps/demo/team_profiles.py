@@ -21,7 +21,7 @@ from apps.timeline.audit_log import SYSTEM
 def apply_profile(organisation: Organisation, environment: Environment, people: Mapping[str, Person]) -> None:
     """Apply the team's profile: components, dependencies, severities, clients, calendar, on-call and staging."""
     profile = TEAM_PROFILES[organisation.slug]
-    dependencies = [service_description.parse_dependency(line, {}) for line in profile.dependencies]
+    dependencies = [service_description.parse_dependency(line, services={}) for line in profile.dependencies]
     service_description.change_service(
         environment.service, by=SYSTEM, components=profile.components, dependencies=dependencies
     )
@@ -34,7 +34,7 @@ def apply_profile(organisation: Organisation, environment: Environment, people: 
     working_days.set_calendar(organisation, by=SYSTEM, region=profile.region, closed=[], extra_working_days=[])
     _create_rotations(organisation, profile, people)
     _create_release_window(environment)
-    if profile.staging_reason:
+    if profile.staging_reason:  # this team's demo starts with its staging environment reserved
         staging = environment.service.environments.filter(name="staging").first()
         if staging is None:
             staging = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")

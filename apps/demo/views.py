@@ -46,7 +46,7 @@ class DemoSignInView(SignInView):
         """Raise Http404 unless a visitor on this machine selected an active demo account."""
         form = AccountForm(request.POST)
         email = form.cleaned_data["account"] if form.is_valid() else None
-        password = access.get_password_for(request)
+        password = access.get_password_for(request)  # empty for a remote visitor
         if not password:
             raise Http404
         demo_emails = {account.email for account in access.list_accounts()}
@@ -65,7 +65,7 @@ sign_in = login_not_required(DemoSignInView.as_view())
 
 @require_http_methods(["GET", "POST"])
 def controls(request: Request) -> HttpResponse:
-    """Show the armed fault, arm another or clear it."""
+    """Show, set or clear the failure that the demo's provider simulators are set to produce (the armed fault)."""
     if not access.has_controls(request.person):
         raise Http404
     form = FaultForm(request.POST if request.method == "POST" else None)
@@ -80,7 +80,8 @@ def controls(request: Request) -> HttpResponse:
         armed = fault_controls.get_armed()
     except SimulatorProcessError as error:
         raise ApplicationError("The provider simulators are not responding. Restart the demo.") from error
-    form.initial["fault"] = armed.key if armed else next(iter(FAULT_OPTIONS))
+    default_fault = next(iter(FAULT_OPTIONS))
+    form.initial["fault"] = armed.key if armed else default_fault
     team = next(team for team in TEAMS if team.slug == request.organisation.slug)
     context = {"armed": armed, "form": form, "service_name": team.service.name}
     return render(request, "demo/controls.html", context, status=422 if form.errors else 200)

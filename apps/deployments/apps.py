@@ -32,8 +32,8 @@ class DeploymentsConfig(AppConfig):
             redeployment.APPROVAL_KIND, granted=redeployment.on_granted, facts=redeployment.list_facts
         )
 
-        # Connection changes: track the accounts that production has used, extend freezes to them, and show this on
-        # connection pages.
+        # When a connection changes, remember the provider accounts that production has used, so that its freezes
+        # cover them too. Connection pages warn about accounts that are shared with production.
         register_account_tracker(
             AccountTracker(shared_accounts.track_connection_change, shared_connections.get_warnings)
         )
@@ -41,7 +41,8 @@ class DeploymentsConfig(AppConfig):
         # A webhook from a hosting provider triggers an immediate poll for the live release.
         hook_received.connect(host_polling.handle_webhook, dispatch_uid="deployments.host_watch")
 
-        # Changes that remove production status are applied once a second person approves.
+        # These changes stop treating an account, connection or environment as production. Each is applied only after
+        # a second person approves it.
         register_change_handler(account_history.RELEASE_CHANGE_KIND, account_history.apply_approved_release)
         register_change_handler(separation.SEPARATION_CHANGE_KIND, separation.apply_approved_separation)
         register_change_handler(lifecycle.KIND_CHANGE_CONTROL, lifecycle.apply_approved_kind_change)
@@ -91,6 +92,7 @@ class DeploymentsConfig(AppConfig):
             pickers.build_environment_picker,
             permission_check=lambda person: may_in_any_scope(person, SEE),
         )
+        # A "place" is a scope, such as a service or an environment.
         register_picker(
             "places", pickers.build_scope_picker, permission_check=lambda person: may_in_any_scope(person, SEE)
         )
@@ -106,5 +108,5 @@ class DeploymentsConfig(AppConfig):
             service_stream.TOPIC,
             concerns=service_stream.is_relevant_event,
             render=service_stream.render_fragments,
-            needs_refresh=lambda key: True,
+            needs_refresh=lambda key: True,  # re-render periodically even without events
         )

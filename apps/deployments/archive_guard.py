@@ -34,16 +34,17 @@ def require_active(environment: Environment) -> None:
 
 
 def require_active_service(service: Service) -> None:
-    """Like `require_active`, for work that belongs to the service itself."""
+    """Raise ArchivedError if the service is archived, and block archiving until the caller's transaction ends."""
     advisory_lock(f"archive:{service.pk}", shared=True)
     if Service.objects.archived().filter(pk=service.pk).exists():
         raise ArchivedError(service)
 
 
 def require_locked_active(environment: Environment) -> None:
-    """Raise ArchivedError if the environment is archived. The caller has read it with a row lock.
+    """Raise ArchivedError if the environment, whose row the caller has already locked, is archived.
 
-    The advisory lock must not be taken after that row lock, because archiving takes them in the opposite order.
+    Unlike `require_active`, this does not take the advisory lock for archiving. Archiving takes that lock before the
+    row lock, so taking it here could deadlock.
     """
     if environment.archived_at:
         raise ArchivedError(environment)

@@ -92,7 +92,7 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             "summary": summary[:MAX_SUMMARY_LENGTH],
         }
         flags = parse_identifiers(cells.get("flags", ""))
-        fields = {
+        deployment_fields = {
             "environment": environment,
             "version": version,
             "reference": reference,
@@ -102,9 +102,10 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             **text_fields,
         }
 
-        status_texts = [excerpt(cell.text) for cell in row.sources.get("status", ()) if cell.text]
-        details = {
-            "read_as": f"{timestamp.value:%Y-%m-%d %H:%M} {timestamp.value.tzinfo}",
+        raw_status_cells = row.sources.get("status", ())  # several of the file's columns can supply the status
+        status_texts = [excerpt(cell.text) for cell in raw_status_cells if cell.text]
+        preview_details = {
+            "read_as": f"{timestamp.value:%Y-%m-%d %H:%M} {timestamp.value.tzinfo}",  # how the date was interpreted
             "status": ", ".join(status_texts),
             "good": GOOD_LABELS[status.good],
             "reference": cells.get("reference", ""),
@@ -115,11 +116,17 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
         if len(summary) > MAX_SUMMARY_LENGTH:
             warnings.append(f"The summary is shortened to {MAX_SUMMARY_LENGTH} characters.")
         label = f"{version} in {environment}, {timestamp.value.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+
         existing_names = registered_names[environment.pk]
         is_duplicate = reference in existing_names or version in existing_names
-        duplicate_note = "Already registered." if is_duplicate else ""
-        row_key = (environment.pk, reference)
-        return ImportEntry(row_key, label, fields, duplicate_note, details, warnings)
+        return ImportEntry(
+            key=(environment.pk, reference),
+            summary=label,
+            value=deployment_fields,
+            skip_reason="Already registered." if is_duplicate else "",
+            details=preview_details,
+            warnings=warnings,
+        )
 
     return validate_row
 
@@ -136,7 +143,7 @@ def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str
 
 
 def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:
-    """Yield the registered deployments in the import format, newest first."""
+    """Yield deployments in the import format, newest first, except those only discovered by polling the provider."""
     deployments = Deployment.objects.filter(
         environment__in=list_registrable_environments(import_request.by), discovered=False
     )
@@ -169,20 +176,21 @@ def _resolve_environment(
     default = environments_by_id.get(str(default_id))
     service = cells.get("service", "")
     name = cells.get("environment", "")
-    row_text = " ".join(filter(None, (service, name)))
-    if default and not row_text:
+    requested_label = " ".join(filter(None, (service, name)))
+    if default and not requested_label:
         return _require_active(default)
 
     matches = _match_environments(environments, service.casefold(), name.casefold(), default)
     if len(matches) == 1:
         return _require_active(matches[0])
-    if matches or not row_text:
+    if len(matches) > 1 or not requested_label:
         raise ParseError(
             "Could not determine the environment for this row. Choose a default environment, or add Service "
             "and Environment columns."
         )
     raise ParseError(
-        f"Environment “{excerpt(row_text)}” not found, or you do not have permission to register deployments in it."
+        f"Environment “{excerpt(requested_label)}” not found, or you do not have permission to register deployments "
+        "in it."
     )
 
 
@@ -191,7 +199,8 @@ def _match_environments(
 ) -> list[Environment]:
     """Return the environments that match a row's service and environment name, preferring active ones.
 
-    An empty `service` means the service of `default`, if there is one. An empty `name` means production.
+    An empty `service` means the service of `default`, if there is one. `name` may be an environment's current or former
+    name, or its kind (such as "staging"); empty means production.
     """
 
     def matches_service(environment: Environment) -> bool:
@@ -206,7 +215,7 @@ def _match_environments(
 
     matches = [candidate for candidate in environments if matches_service(candidate) and matches_name(candidate)]
     if service:
-        # Prefer a name to a kind, so that rows for an archived environment do not go to another of its kind.
+        # Prefer matches by name. Otherwise, rows for an archived "staging" would go to an active one of that kind.
         name_matches = [environment for environment in matches if name in environment.known_names]
         matches = name_matches or matches
     active_matches = [environment for environment in matches if not environment.archived_at]

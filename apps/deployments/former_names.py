@@ -19,7 +19,7 @@ class OrFormer(Lookup):  # type: ignore[type-arg]
     lookup_name = "or_former"
 
     def as_sql(self, compiler: SQLCompiler, connection: BaseDatabaseWrapper) -> tuple[str, Any]:
-        """Compare the value with the column and with each element of its history."""
+        """Match the column's current value or a former one: `slug = %s OR %s = ANY(former_slugs)`."""
         field = self.lhs.target
         history_column = field.model._meta.get_field(f"former_{field.name}s").get_col(self.lhs.alias)
         current, _ = self.process_lhs(compiler, connection)

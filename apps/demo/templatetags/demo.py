@@ -19,10 +19,11 @@ register = template.Library()
 @register.inclusion_tag("demo/_sign_in.html", takes_context=True)
 def demo_sign_in(context: template.RequestContext) -> dict[str, object]:
     """Render the "Sign in as" buttons for a visitor on this machine, and a hint for any other."""
-    password = access.get_password_for(context.request)
+    password = access.get_password_for(context.request)  # empty for a remote visitor
     accounts = access.list_accounts() if password else []
-    main_accounts = {account.role: account for account in accounts if account.team_name == TEAMS[0].name}
-    featured = {main_accounts[role]: text for role, text in FEATURED_ROLES.items() if role in main_accounts}
+    main_team = TEAMS[0]
+    accounts_by_role = {account.role: account for account in accounts if account.team_name == main_team.name}
+    featured = {accounts_by_role[role]: caption for role, caption in FEATURED_ROLES.items() if role in accounts_by_role}
     return {
         "is_demo": access.is_running_demo(),
         "password": password,

@@ -205,6 +205,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
         },
     )
     response = _reload_environment(environment, CreatedEnvironmentResponse)
+    # Report the changes to the environment, or to its connections' runners, that still need a second approver.
     response.waits_for = rest_api.PendingChangeSummary.list_for(environment, *list_assigned_runners(environment))
     return Status(201, response)
 
@@ -214,7 +215,9 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
     """Requires the `admin` scope. Plans that are already approved keep their original connections."""
     rest_api.require_scope(request, rest_api.ADMIN)
     environment = rest_api.get_or_404(Environment, request, service__slug__or_former=slug, name__or_former=name)
-    source = _resolve_source(request, environment.service, body.requires_verification_in)
+    prerequisite = _resolve_source(request, environment.service, body.requires_verification_in)
+    # Null removes the environment in which releases must be verified first; omitting the field keeps it.
+    changes_prerequisite = "requires_verification_in" in body.model_fields_set
     environment = lifecycle.change_environment(
         environment,
         by=rest_api.get_actor(request),
@@ -222,7 +225,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
         kind=body.kind,
         public_url=body.public_url,
         verification_minutes=body.verification_minutes,
-        requires_verification_in=source if "requires_verification_in" in body.model_fields_set else "unchanged",
+        requires_verification_in=prerequisite if changes_prerequisite else "unchanged",
         requires_rollback_readiness=body.requires_rollback_readiness,
         serving=_dump_version_endpoint(body.version_endpoint),
         connections={
@@ -266,7 +269,8 @@ def list_deployments(request: Request, listing: Query[DeploymentListing]) -> res
 def create_deployment(request: Request, body: NewDeployment) -> Status[DeploymentResponse]:
     """Adds a release's version and changes to its deployment at the hosting provider.
 
-    A repeat supplies what the first request omitted. If it adds nothing and has the stored `reference`, it returns 409.
+    Registering it again fills in the fields that were omitted before. A repeated request that has the same `reference`
+    and adds nothing returns 409.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     environment = resolve_environment(request, resolve_service(request, body.service), body.environment)

@@ -66,7 +66,7 @@ class FreezeResponse(rest_api.ResponseSchema):
         lift_request = freeze.approval_request
         return cls(
             id=freeze.pk,
-            stops=freeze.stops,
+            stops=freeze.stops,  # what is frozen: rollbacks or deployments
             scope=freeze.scope,
             service=service.slug if service else None,
             environment=freeze.environment.name if freeze.environment else None,

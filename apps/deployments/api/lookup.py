@@ -34,13 +34,13 @@ def prefetch_service_details(
 ) -> QuerySet[Service]:
     """Prefetch the visible data that `ServiceResponse` needs, in a constant five queries."""
     connections = EnvironmentConnection.objects.filter(environment=OuterRef("pk")).order_by("role")
-    roles = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
+    connections_json = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
     visible_environments = filter_by_visibility(Environment.objects.all(), visibility)
     deferred_fields = [f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS]
     environments = (
         annotate_rollback_origin(visible_environments)
         .select_related("live", "freeze_switch")
-        .annotate(connected=roles, source_name=F("requires_verification_in__name"))
+        .annotate(connected=connections_json, source_name=F("requires_verification_in__name"))
         .defer(*deferred_fields)
         .prefetch_related(prefetch_open_pins())
         .order_by("name")

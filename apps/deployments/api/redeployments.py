@@ -59,7 +59,7 @@ class RedeploymentResponse(rest_api.ResponseSchema):
 def list_redeployments(
     request: Request, slug: str, name: str, listing: Query[rest_api.Listing]
 ) -> rest_api.Page[RedeploymentResponse]:
-    """Requests since the rollback that pinned the environment, newest first. Empty if it is not pinned."""
+    """Newest first, since the rollback that pinned the environment to a version. Empty if it is not pinned."""
     permissions.may_see_freezes(request.actor).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
     details_by_request = dict(redeployment.list_requests(environment))

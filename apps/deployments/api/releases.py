@@ -85,7 +85,10 @@ class ReleaseResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, release: Release, service: Service, verdicts: Sequence[Verdict]) -> Self:
-        """A verdict from a hidden environment is included only if it is service-wide."""
+        """Serialize a release with its verdicts, which are reasons not to use it.
+
+        A verdict from an environment that the viewer may not see is included only if it applies to the whole service.
+        """
         visible_verdicts = [verdict for verdict in verdicts if verdict.is_service_wide or not verdict.is_redacted]
         return cls(
             id=release.pk,
@@ -129,8 +132,9 @@ def get_release(request: Request, slug: str, release: str) -> ReleaseResponse:
 def _get_visible_deployments(request: Request, service: Service) -> QuerySet[Deployment]:
     """Return the service's deployments that the caller may see. Raises ForbiddenError without access to any."""
     visibility = permissions.get_release_visibility(request.actor)
-    has_environment_level_access = service.pk in visibility.parent_services
-    if not has_environment_level_access:
+    # Access to one of the service's environments is enough. Otherwise, require access to the whole service.
+    can_see_an_environment = service.pk in visibility.parent_services
+    if not can_see_an_environment:
         permissions.may_see_releases(request.actor, service).raise_if_denied()
     return filter_by_visibility(service.deployments.all(), visibility)
 
@@ -138,7 +142,11 @@ def _get_visible_deployments(request: Request, service: Service) -> QuerySet[Dep
 def _build_responses(
     request: Request, releases: Sequence[Release], service: Service, deployments: QuerySet[Deployment]
 ) -> list[ReleaseResponse]:
-    """Serialize the releases, listing only `deployments` and redacting verdicts from hidden environments."""
+    """Serialize the releases, each with those of its deployments that are in `deployments`.
+
+    A verdict is a reason not to use a release, such as a rollback. Its environment is hidden from a caller who may not
+    see that environment.
+    """
     newest_first = deployments.select_related("environment").order_by("-deployed_at", "-pk")
     prefetch_related_objects(list(releases), Prefetch("deployments", newest_first))
     verdicts = get_release_verdicts(release.pk for release in releases)

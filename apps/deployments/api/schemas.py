@@ -137,7 +137,8 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         show_internal = release_visibility.includes(get_scope(environment))
         live = environment.live if show_internal else None
 
-        # The deploy gate enforces every open pin. If `holds` is set, the hosting provider enforces it too.
+        # After a rollback, a pin blocks other versions; at most one is open. The deploy gate always enforces it (API
+        # field `held`). If `pin.holds` is set, the hosting provider enforces it too (API field `pinned`).
         gate_pin = None
         provider_pin = None
         if show_internal and environment.open_pins:
@@ -146,10 +147,13 @@ class EnvironmentResponse(rest_api.ResponseSchema):
                 provider_pin = EnvironmentPin(version=get_held_deployment(environment, pin).version, since=pin.since)
             gate_pin = EnvironmentPin(version=pin.deployment.version, since=pin.since)
 
+        # Where else the release that is live here has been rolled back.
         origin = get_rollback_origin(environment, release_visibility) if show_internal else None
-        # The source is the environment in which a release must be verified first.
-        source_scope = Scope(service.pk, environment.requires_verification_in_id)
-        show_source = show_internal and release_visibility.includes(source_scope)
+
+        # `source_name` names the prerequisite environment, in which a release must be verified first.
+        prerequisite_scope = Scope(service.pk, environment.requires_verification_in_id)
+        show_prerequisite = show_internal and release_visibility.includes(prerequisite_scope)
+
         connection_ids = {link["role"]: link["connection"] for link in environment.connected}
         frozen_connection_ids = set(connection_ids.values()) & set(environment.freeze_switch.frozen_connections)
         return cls(
@@ -162,7 +166,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             public_url=environment.public_url,
             version_endpoint=environment.serving if show_internal else {},
             verification_minutes=environment.verification_minutes,
-            requires_verification_in=environment.source_name if show_source else None,
+            requires_verification_in=environment.source_name if show_prerequisite else None,
             requires_rollback_readiness=environment.requires_rollback_readiness,
             connections=connection_ids if show_internal else {},
             live=LiveRelease.from_model(live, environment) if live else None,
@@ -222,7 +226,10 @@ class ServiceResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, service: Any, release_visibility: Visibility = FULL_VISIBILITY) -> Self:
-        """Serialize a service from `prefetch_service_details`, without internals outside `release_visibility`."""
+        """Serialize a service loaded by `prefetch_service_details`, which sets its `known_*` lists.
+
+        Dependencies are listed only if the viewer's `release_visibility` includes the service.
+        """
         dependencies = service.known_dependencies if release_visibility.includes(get_scope(service)) else []
         return cls(
             id=service.pk,
@@ -323,6 +330,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
 
         To avoid a query per row in a list, preload the service and environment and apply `annotate_eligibility`.
         """
+        # Eligibility is whether it qualifies as a rollback target; availability is whether it can still be deployed.
         eligibility = get_eligibility(deployment)
         availability = get_stored_availability(deployment)
         reported_variables = deployment.variables.get("seen") if deployment.variables else None

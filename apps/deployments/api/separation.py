@@ -27,7 +27,8 @@ class SeparationResponse(rest_api.ResponseSchema):
 def mark_connection_separate(request: Request, id: str) -> SeparationResponse:
     """Requires the `admin` scope and a second user's approval; see `waits_for`.
 
-    Returns 409 unless a runner's token, a role or the portal's identity is all that it shares with production.
+    This is for a connection that shares only a credential with production: a runner's token, a role or the portal's
+    identity. Returns 409 if it shares no credential, or if it targets production's resources.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)

@@ -52,13 +52,13 @@ def _find_newest(environment: Environment, query: VerificationQuery) -> Deployme
     deployments = environment.deployments.select_related("service", "environment")
     matches = resolving.find_deployments(deployments, query.version)
     if commit := query.commit.lower():
-        matches = [match for match in matches if _may_have_commit(match, commit)]
+        matches = [match for match in matches if _may_have_commit(match, commit)]  # an unknown commit also matches
         if not matches:
-            # Consider only deployments discovered at the provider. One that was registered under another version is
-            # not the one that the pipeline made.
+            # Search by commit alone, but only among unregistered deployments found by polling the provider.
+            # A deployment registered under another version is not the one that the caller is asking about.
             matches = resolving.find_deployments(deployments.filter(discovered=True), commit)
 
-    short_hash = commit or parse_name(query.version).own_commit
+    short_hash = commit or parse_name(query.version).own_commit  # the version itself may name a commit
     releases = resolving.list_releases(matches)
     if short_hash:
         commits = {release.commit for release in releases if release.commit.startswith(short_hash)}
