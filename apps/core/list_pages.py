@@ -151,7 +151,7 @@ def split_query(query: str) -> list[str]:
 
 def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage, page_param: str) -> ListPage:
     """Return `base_page` with the rows, counts and navigation links of the paginator's page."""
-    # A new search keeps other filters, but resets the anchor and the page number of every list.
+    # A new search keeps other filters, but resets every list's page number and the anchor (the row to jump to).
     preserved_params = [
         (name, str(value))
         for name, value in request.GET.items()

@@ -68,6 +68,7 @@ class LocalDateTimeField(forms.DateTimeField):
     widget = forms.DateTimeInput({"type": "datetime-local"}, format=INPUT_FORMAT)
 
     def __init__(self, *, ahead: bool = False, **kwargs: Any) -> None:
+        """Pass `ahead=True` for a field that expects a future time."""
         self.ahead = ahead
         self.dst_note = ""
         super().__init__(**kwargs)
@@ -88,7 +89,7 @@ class LocalDateTimeField(forms.DateTimeField):
                 parsed, self.dst_note = resolve_local_time(naive_time, zone, zones.now(), prefer_future=self.ahead)
             except OverflowError:
                 raise forms.ValidationError(self.error_messages["invalid"], code="invalid") from None
-        timestamp = timestamps.parse_timestamp(parsed)
+        timestamp = timestamps.parse_timestamp(parsed)  # None if outside the supported range
         if timestamp is None:
             raise forms.ValidationError(self.error_messages["out_of_range"], code="out_of_range")
         return timestamp
@@ -101,6 +102,7 @@ class LocalDateTimeField(forms.DateTimeField):
             parsed = parse_timestamp(text)
         except ParseError as error:
             raise forms.ValidationError(str(error), code="invalid") from None
+        # `to_python` recognises the marker zone and interprets the time in the user's zone.
         return parsed if parsed.tzinfo else parsed.replace(tzinfo=NAIVE_MARKER_ZONE)
 
     def has_changed(self, initial: object, data: object) -> bool:

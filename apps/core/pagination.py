@@ -66,7 +66,10 @@ def _encode_cursor(row: Model, field: str) -> str:
 
 
 def _build_after_filter(model: type[Model], field: str, descending: bool, cursor: str) -> Q:
-    """Return the filter for the rows after the cursor. Raises InvalidInputError."""
+    """Return the filter for the rows after the cursor. Raises InvalidInputError.
+
+    The cursor is unpadded base64 of a JSON pair: the sort value and the ID of the previous page's last row.
+    """
     try:
         padding = b"=" * (-len(cursor) % 4)
         decoded = base64.urlsafe_b64decode(cursor.encode("ascii") + padding)

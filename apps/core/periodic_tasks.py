@@ -37,9 +37,10 @@ def register_periodic_task(
 
     The function must hand its items to `apps.core.task_isolation`, so that one failing item does not stop the others.
 
-    With `due`, a call is skipped while all of these querysets are empty. Pass the functions from which the task itself
-    gets its work. They are compiled to SQL once, so they must use `Now()` for the time and run no queries. The task
-    still runs about once a minute, and a warning is logged if it then returns a true value, meaning that it found work.
-    Pass `runs_when_idle=False` to omit that call.
+    `due` lists the functions that return the querysets of the task's pending work. A call is skipped while all of them
+    are empty. They are compiled to SQL once, so they must use `Now()` for the time and run no queries.
+
+    In case `due` misses some work, the task still runs about once a minute. If it then returns a true value, meaning
+    that it found work, a warning is logged. Pass `runs_when_idle=False` to disable this fallback.
     """
     PERIODIC_TASKS.append(PeriodicTask(name, interval_seconds, function, tuple(due), runs_when_idle))

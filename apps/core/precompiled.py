@@ -28,7 +28,10 @@ class Precompiled(Func):
     def as_sql(
         self, compiler: SQLCompiler, connection: object, *args: object, **kwargs: object
     ) -> tuple[str, tuple[Any, ...]]:
-        """Look the row up in the cached query. As a derived table, its aliases cannot shadow the outer query's."""
+        """Return a subquery that selects the current row's result from the cached SQL, which covers all rows.
+
+        The cached SQL is wrapped in a derived table, so that its aliases cannot shadow those of the outer query.
+        """
         rows_sql, rows_params = _compile(self.model, self.build)
         pk_sql, pk_params = compiler.compile(self.source_expressions[0])
         sql = f"(SELECT result FROM ({rows_sql}) AS precompiled WHERE row_id = {pk_sql})"  # nosec B608 # compiled SQL

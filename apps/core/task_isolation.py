@@ -59,7 +59,10 @@ class FailureTracker:
 
     @contextmanager
     def track_pass(self) -> Iterator[None]:
-        """Record the outcome of one call of the task. A complete pass forgets the items that it no longer found."""
+        """Track failures during one call of the task, and record an uncaught error as a failure of the whole task.
+
+        After a successful call, drop the expired failure records of items that the task no longer encountered.
+        """
         self.pending_items.clear()
         token = _current_tracker.set(self)
         try:
@@ -77,7 +80,10 @@ class FailureTracker:
         }
 
     def record_failure(self, item: str, error: Exception, lease: timedelta) -> None:
-        """Count a failure. A persistent one backs off linearly, unless the database was unreachable."""
+        """Count a failure. A persistent one backs off by a second per failure, unless the database was unreachable.
+
+        A claimed item is hidden from the task for `lease`, so its record is retained until it can have reappeared.
+        """
         previous = self.failures.get(item)
         count = previous.count + 1 if previous else 1
         backoff_seconds = 0
@@ -118,15 +124,16 @@ def process_each(
 ) -> list[Result]:
     """Call `handler` for each item, and return the results of the calls that succeeded.
 
-    `key` identifies an item in the log and in `doctor`, so it must not return a secret. Use `limit` instead of slicing:
-    it counts only successes, so failing items cannot fill a batch. Pass `lease` if a claim keeps a failed item out of
-    `items` for that long.
+    `key` identifies an item in the log and in the `doctor` command's output, so it must not return a secret.
+    Use `limit` instead of slicing: it counts only successes, so failing items cannot fill a batch.
+    `lease` is how long a claimed item stays out of `items` after failing. Its failure record is retained meanwhile.
     """
     tracker = _get_tracker()
     rows = load_rows(items, lease=lease) if isinstance(items, QuerySet) else items
     named_items = [(_name_item(handler, key(item)), item) for item in rows]
     healthy_items = [(name, item) for name, item in named_items if name not in tracker.failures]
     failing_items = [(name, item) for name, item in named_items if name in tracker.failures]
+    # Retain the failure records even if `limit` is reached before these items are retried.
     tracker.pending_items.update(name for name, _ in failing_items)
 
     results: list[Result] = []
@@ -140,7 +147,7 @@ def process_each(
 def process_queue(
     due: QuerySet[Model], handler: Callable[[UUID], Result], *, lease: timedelta, limit: int | None = None
 ) -> list[Result]:
-    """Call `handler` with the ID of the first row of `due`, once per row, until none is left. The handler claims it.
+    """Call `handler` with the ID of each row of `due` in turn. The handler claims the row, which removes it from `due`.
 
     The queue is read again for each row, so that urgent work overtakes a backlog.
     """
@@ -151,7 +158,7 @@ def process_queue(
         row_id = due.exclude(pk__in=skipped_ids).values_list("pk", flat=True).first()
         if row_id is None:
             break
-        if row_id in attempted_ids:  # it could not be claimed
+        if row_id in attempted_ids:  # still queued after its attempt, so exclude it to reach the next row
             skipped_ids.add(row_id)
             continue
         attempted_ids.add(row_id)
@@ -172,7 +179,7 @@ def process_batch(
     try:
         results = list(handler(items) or ())
     except Exception as error:
-        if _ends_pass(error):
+        if _ends_pass(error):  # a database outage or aborted transaction, which no single item causes
             raise
         logger.info("%s failed for a batch with %s; retrying item by item.", _get_name(handler), type(error).__name__)
         results = []
@@ -228,7 +235,7 @@ def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -
     try:
         rows = list(queryset.all())
     except Exception as error:
-        if _ends_pass(error):
+        if _ends_pass(error):  # a database outage or aborted transaction, which no single row causes
             raise
         logger.info("Loading %s rows raised %s; retrying row by row.", queryset.model._meta.label, type(error).__name__)
         rows = []
@@ -251,13 +258,13 @@ def _attempt(name: str, handler: Callable[[Item], Result], item: Item, lease: ti
     tracker = _get_tracker()
     failure = tracker.failures.get(name)
     if failure and time.monotonic() < failure.retry_at:
-        tracker.pending_items.add(name)
+        tracker.pending_items.add(name)  # keeps its failure record when this call of the task ends
         return []
     try:
         result = handler(item)
     except Exception as error:
         tracker.record_failure(name, error, lease)
-        if _ends_pass(error):
+        if _ends_pass(error):  # a database outage or aborted transaction would fail the other items too
             raise
         logger.exception("Could not process “%s”; continuing with the other items.", name)
         return []

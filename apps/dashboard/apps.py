@@ -14,7 +14,7 @@ class DashboardConfig(AppConfig):
         from apps.timeline.live import stream
 
         stream.register_topic(
-            "now",
+            "now",  # the overview page
             concerns=live.affects_overview,
             render=live.render_overview,
             needs_refresh=lambda key: True,

@@ -21,9 +21,10 @@ from apps.rollbacks.models import Rollback
 def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, object]:
     """Return the template context for the fragments of an incident's page."""
     runs = _list_runs(incident)
+    audience = INTERNAL + incident.visibility_key  # internal viewers who may see the same parts of the incident
     entries, has_earlier = get_latest_entries(
         incident.pk,
-        INTERNAL + incident.visibility_key,
+        audience,
         oldest_first=oldest_first,
         group_members=[run for run in runs if run.group_id],
     )

@@ -48,6 +48,7 @@ def render_incident_oldest_first(key: str, audience: str) -> str:
 
 
 def _render_incident(key: str, audience: str, *, oldest_first: bool) -> str:
+    """Render the live fragments of the incident whose ID is `key`, or "" if the audience may not see it."""
     if (visible_incident := streams.load_incident(key, audience)) is None:
         return ""
     if visible_incident.merged_into_id:

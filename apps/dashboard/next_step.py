@@ -23,7 +23,7 @@ def get_next_step(incident: Incident, person: Person | None, rollback_target: Ta
 
 
 def _get_default_step(incident: Incident, person: Person | None, rollback_target: Target | None) -> NextStep:
-    """Return the next step when no rollback needs one: resolve, choose a rollback target or propose a rollback."""
+    """Return the next step if no existing rollback needs attention: resolve, choose a target or propose a rollback."""
     current_health = get_overall_health(incident)
     if incident.state == IncidentState.RESOLVED:
         return _get_resolved_step(incident, person, current_health)
@@ -36,7 +36,7 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
         return NextStep(
             "No rollback target",
             f"{explain_no_target(targets)} Mark a release as known good, or roll forward with a fix.",
-            "open",
+            state="open",
             url=reverse("deployments:service", args=[incident.service.slug]),
             action="Select a known-good release",
         )
@@ -49,7 +49,7 @@ def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
     return NextStep(
         "Monitor the recovery",
         f"Rollback complete. {health_text}. Resolve the incident once the service has stayed healthy.",
-        "monitoring",
+        state="monitoring",
         url=f"{incident.get_absolute_url()}#resolve",
         action="Resolve incident",
     )
@@ -64,7 +64,7 @@ def _build_proposal_step(incident: Incident, rollback_target: Target, health: He
     return NextStep(
         "Still failing after the last change" if still_failing else "No rollback in progress",
         f"{breach_text}{version} is {status}. You can review the plan and approvers before submitting.",
-        "open",
+        state="open",
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
         action=f"Propose rollback to {version}",
         icon="undo-2",
@@ -72,12 +72,15 @@ def _build_proposal_step(incident: Incident, rollback_target: Target, health: He
 
 
 def _get_remaining_environment_step(incident: Incident, person: Person | None, health: Health) -> NextStep | None:
-    """Point to the environments that still need a rollback, or to resolving if none is left."""
+    """Suggest rolling back the environments that are still affected, or resolving if all have recovered.
+
+    Return None if the caller's ordinary single-environment step applies.
+    """
     statuses = list_statuses(incident)
     if not health.breaches and all(status.affected.recovered_at for status in statuses):
         text = "Every affected environment is marked as recovered."
         url = f"{incident.get_absolute_url()}#resolve"
-        step = NextStep("Ready to resolve", text, "monitoring", url=url, action="Resolve incident")
+        step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
         return _restrict_to_permitted(person, DECLARE, incident, step)
     remaining = [status.environment for status in statuses if not status.is_mitigated]
     permitted = [environment for environment in remaining if person is None or may(person, PROPOSE, environment)]
@@ -112,12 +115,12 @@ def _get_resolved_step(incident: Incident, person: Person | None, current_health
     """Report the service's current health, because resolving an incident does not repair anything."""
     if not current_health.breaches:
         text = f"{current_health.summary}." if current_health.summary else "No health data is available."
-        return NextStep("Resolved", text, "resolved")
+        return NextStep("Resolved", text, state="resolved")
     declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
     step = NextStep(
         "Resolved, but currently failing",
         f"{current_health.summary}.",
-        "open",
+        state="open",
         url=declare_url,
         action="Declare incident",
     )
@@ -133,4 +136,6 @@ def _restrict_to_permitted(
     permission = may(person, permission_code, target)
     if permission:
         return step
-    return NextStep(step.title, step.text, step.state, step.of, waiting_reason=permission.reason, until=step.until)
+    return NextStep(
+        step.title, step.text, state=step.state, of=step.of, waiting_reason=permission.reason, until=step.until
+    )

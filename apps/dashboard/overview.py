@@ -140,7 +140,8 @@ def _get_rollback_blocker(organisation_id: UUID, production: Sequence[Production
 def select_listed_environments(environments: Sequence[Environment], health: Mapping[UUID, Health]) -> list[UUID]:
     """Return the ids of the environments to list.
 
-    If there are too many, the order is: unhealthy, with a readiness problem, unmeasured, then latest release.
+    If there are too many, those that are unhealthy or have a readiness problem take priority. Ties go to the worse
+    health state, then to the more recent release.
     """
     if len(environments) <= MAX_LISTED_ENVIRONMENTS:
         return [environment.pk for environment in environments]

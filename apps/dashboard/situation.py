@@ -67,7 +67,7 @@ class Situation:
 
     @property
     def elapsed_label(self) -> str:
-        """The label for `elapsed_until`."""
+        """The caption for the end of the incident's elapsed time."""
         if self.recovered_at:
             return "recovered"
         return "resolved" if self.incident.resolved_at else "now"
@@ -90,7 +90,10 @@ class Situation:
 
 
 def build_situation(incident: Incident, person: Person | None = None, now: datetime | None = None) -> Situation:
-    """Build the situation of an incident loaded with `with_related()`. The next step is personalised for `person`."""
+    """Build the status summary of an incident loaded with `with_related()`, with the next step for `person`.
+
+    The suspects are the deployments that may have caused the incident, most likely first.
+    """
     now = now or timezone.now()
     suspects = rank_suspects(incident)
     suspect = suspects[0].deployment if suspects else None

@@ -45,7 +45,7 @@ class DeclarationTriageForm(forms.Form):
     percent = forms.CharField(required=False)
 
     def build_query(self) -> str:
-        """Return a query string with the answers, so that they are not asked again."""
+        """Return a query string that passes the triage answers to the incident page, so they are not asked again."""
         answers = {name: self[name].value() for name in ("wrong", "percent") if self[name].value()}
         if not answers:
             return ""
@@ -59,7 +59,7 @@ def home(request: Request) -> HttpResponse:
     if not can_see_internal(request.person):
         incidents = Incident.objects.visible_to(request.person).unmerged().select_related("service")
         return render(request, "incidents/stakeholder_home.html", {"incidents": incidents[:20]})
-    cursor = stream.get_latest_seq(request.organisation.pk)
+    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     context = overview.build_context(request.organisation.pk, request.person, get_internal_visibility(request.person))
     context |= {"cursor": cursor, "setup_hint": get_setup_hint(request.person)}
     return render(request, "incidents/home.html", {**context, "may_declare": may_declare(request.person)})
@@ -104,7 +104,7 @@ def new_incident(request: Request) -> HttpResponse:
 def _build_declare_form(request: Request, *, is_triage_request: bool) -> DeclareForm:
     """Return the declaration form, which is bound only if the user submitted the declaration."""
     environment_id = request.GET.get("environment") or request.POST.get("environment")
-    if is_triage_request:  # without JavaScript, a button runs the triage matrix; keep the input
+    if is_triage_request:  # the user only requested a severity suggestion, so redisplay the input without validation
         form = DeclareForm(None, person=request.person, environment_id=environment_id)
         list_values = {name: request.POST.getlist(name) for name in ("parts", "additional_environments")}
         form.initial = {**request.POST.dict(), **list_values}
@@ -137,7 +137,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     if not can_see_internal(request.person, incident):
         return redirect(incident.status_url)
-    cursor = stream.get_latest_seq(request.organisation.pk)
+    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     oldest_first = request.GET.get("order") == "oldest"
     context = incident_page.build_context(incident, request.person, oldest_first=oldest_first)
     extra_context = {

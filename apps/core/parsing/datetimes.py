@@ -84,6 +84,7 @@ def parse_leading_date(text: str, date_order: str = "") -> LeadingDate:
     try:
         return LeadingDate(date(match.year, match.month, match.day), line[match.end :])
     except ValueError:
+        # Spreadsheets store a date as the number of days since 1900, such as 46380.
         if re.fullmatch(r"[3-6]\d{4}(?:[.,]\d+)?", line):
             hint = (
                 "looks like a spreadsheet date serial number. Format the column as a date, then export or copy "
@@ -176,7 +177,7 @@ def _read_time(match: re.Match[str]) -> time:
 def _match_date(line: str, date_order: str) -> DateMatch:
     """Return the unvalidated date at the start of the line, or zeros if there is none. Raises AmbiguousDateError."""
     if match := YEAR_FIRST_RE.match(line):
-        year, _, separated_month, compact_month, day = match.groups()
+        year, _, separated_month, compact_month, day = match.groups()  # 2026-12-24 or, in compact form, 20261224
         return DateMatch(int(year), int(separated_month or compact_month), int(day), match.end())
     if match := NUMERIC_DATE_RE.match(line):
         return _read_numeric_date(match, date_order)

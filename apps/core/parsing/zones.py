@@ -60,7 +60,7 @@ def parse_zone(text: str, year: int) -> tzinfo:
 
 
 def split_zone(label: str) -> ZonedLabel:
-    """Separate a label from the time zone in it. The zone may still be ambiguous."""
+    """Separate a label from the time zone in it, as in “Start time in UTC”. The zone may still be ambiguous."""
     abbreviations = (word for word in WORD_RE.finditer(label) if _is_abbreviation(word.group().upper()))
     match = EXPLICIT_ZONE_RE.search(label)
     if match is None:

@@ -49,7 +49,7 @@ class PickerField(forms.Field):
         if not submitted:
             self.validate(None)
             return "" if self.by_value else None
-        query, *checked_values = submitted
+        query, *checked_values = submitted  # the main input, followed by any suggestions that the user checked
         choice = self._resolve_choice(query, checked_values)
         return choice.value if self.by_value else choice.instance
 
@@ -96,15 +96,16 @@ class MultiplePickerField(forms.Field):
         if len(names) > MAX_SELECTIONS:
             raise ValidationError(f"Select at most {MAX_SELECTIONS} at a time.")
         for name in names:
-            match = self.picker.resolve(name)
-            if isinstance(match, Choice):
-                selected[match.value] = match.value if self.by_value else match.instance
+            resolved = self.picker.resolve(name)
+            if isinstance(resolved, Choice):
+                selected[resolved.value] = resolved.value if self.by_value else resolved.instance
                 continue
+            suggestions = resolved
             # An ambiguous name is ignored if the user has also checked one of its suggestions.
-            has_checked_suggestion = any(choice.value in names for choice in match)
+            has_checked_suggestion = any(choice.value in names for choice in suggestions)
             if not has_checked_suggestion:
-                self.widget.ambiguous_matches = match[:MAX_SUGGESTIONS]
-                raise ValidationError(format_lookup_error(self.picker, name, match))
+                self.widget.ambiguous_matches = suggestions[:MAX_SUGGESTIONS]
+                raise ValidationError(format_lookup_error(self.picker, name, suggestions))
         self.validate(selected)
         return list(selected.values())
 

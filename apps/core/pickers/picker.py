@@ -115,7 +115,7 @@ class QuerySetPicker(Picker):
         return self.rows
 
     def search(self, query: str) -> list[Choice]:
-        """Search the name fields and extra search fields. One query."""
+        """Return the choices that have every query word in some searchable column, best match first. One query."""
         terms = split_words(query)
         search_aliases = {
             f"search_{index}": NormalisedName(F(column)) for index, column in enumerate(self._list_search_columns())
@@ -143,7 +143,7 @@ class QuerySetPicker(Picker):
         return [*dict.fromkeys(name_columns), *self.extra_search_fields]
 
     def find_by_name(self, query: str) -> list[Choice]:
-        """Match the whole normalised name. One query."""
+        """Return the choices for which one of `name_fields` equals the query, after normalisation. One query."""
         normalised_query = normalise_name(query)
         if not normalised_query:
             return []
@@ -154,7 +154,7 @@ class QuerySetPicker(Picker):
         for name in name_aliases:
             name_filter |= Q(**{name: normalised_query})
         matching_rows = self.rows.alias(**name_aliases).filter(name_filter)
-        return self._load_choices(matching_rows[: MAX_SUGGESTIONS + 1])
+        return self._load_choices(matching_rows[: MAX_SUGGESTIONS + 1])  # the extra row reveals that there are more
 
     def get_by_value(self, value: str) -> Choice | None:
         """Look up by `value_field`, falling back to the primary key. At most two queries per value."""
@@ -221,7 +221,7 @@ class StaticPicker(Picker):
         """Return the choices whose text contains every query word."""
         terms = split_words(query)
         matches = [choice for choice in self.choices if all(term in normalise_name(choice.text) for term in terms)]
-        return matches[: MAX_SUGGESTIONS + 1]
+        return matches[: MAX_SUGGESTIONS + 1]  # the extra match tells the caller that there are more
 
     def find_by_name(self, query: str) -> list[Choice]:
         """Return the choices whose text or alias matches."""
@@ -250,7 +250,7 @@ class CompositePicker(Picker):
 
     @cached_property
     def plain_choices(self) -> list[Choice] | None:
-        """All choices, or None if any one picker or the total has too many."""
+        """All choices of the combined pickers, or None if there are too many to list without a search box."""
         choices_by_prefix = {prefix: picker.plain_choices for prefix, picker in self.pickers.items()}
         all_choices = list(self.leading_choices)
         for prefix, choices in choices_by_prefix.items():
@@ -281,7 +281,7 @@ class CompositePicker(Picker):
         return self.static_picker.find_by_name(query) or row_choices
 
     def get_by_value(self, value: str) -> Choice | None:
-        """Look up a prefixed or fixed value. At most one query."""
+        """Look up "prefix:value" in the picker for that prefix, or else among the fixed choices. At most one query."""
         prefix, _, row_value = value.partition(":")
         picker = self.pickers.get(prefix)
         choice = picker.get_by_value(row_value) if picker else None

@@ -85,7 +85,7 @@ class PickerWidget(_PickerWidgetMixin, forms.Select):
         """Render the select element or the search box."""
         selected, unmatched_text = self.resolve_value(value)
         selected = selected[:1]  # this widget holds at most one choice
-        if self.picker.plain_choices is None:
+        if self.picker.plain_choices is None:  # too many choices to list
             search_text = "" if selected else unmatched_text
             return self.render_search_box(name, attrs, selected, search_text, multiple=False)
         # The selection may no longer be offered. Without its option, saving the form would silently replace it.
@@ -102,7 +102,7 @@ class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
     ) -> SafeString:
         """Render the checkboxes or the search box."""
         selected, unmatched_text = self.resolve_value(value)
-        if self.picker.plain_choices is None:
+        if self.picker.plain_choices is None:  # too many choices to list
             self.input_type = "text"  # so the template renders one label, not a fieldset
             return self.render_search_box(name, attrs, selected, unmatched_text, multiple=True)
         return super().render(name, [choice.value for choice in selected], attrs, renderer)
