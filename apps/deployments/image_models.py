@@ -100,14 +100,14 @@ class DeploymentImageFields(models.Model):
 
     @property
     def image_report(self) -> ImageReport | None:
-        """The current result, or None if the hosting provider reports no images."""
+        """The result of the last registry check of the images: pending if absent or stale, None without images."""
         if not self.images:
             return None
         report = ImageReport.from_json(self.stored_image_report) if self.stored_image_report else None
         if report is None or report.checked_at is None:
             return ImageReport(ImageState.PENDING)
         if report.state == ImageState.MISSING:
-            is_current = self.has_missing_image
+            is_current = self.has_missing_image  # this result has its own expiry time
         else:
             is_current = is_recent(report.checked_at, timezone.now(), MAX_RESULT_AGE)
         return report if is_current else ImageReport(ImageState.PENDING)

@@ -61,17 +61,18 @@ class DeploymentStatus:
 
 
 def read_deployment_status(row: Row) -> DeploymentStatus:
-    """Combine the cells of `STATUS_COLUMNS`. The Good column overrides the others. Raises ParseError.
+    """Decide from a spreadsheet row's status columns whether to import the deployment, and whether it was good.
 
     A deployment that never went live is skipped, because it would otherwise count as the live release or as a rollback
-    target. A failed one is imported only if the row also says that it was rolled back or is not good.
+    target. Raises ParseError.
     """
     good_cell = row.get_cell("good")
     status_cells = [cell for cell in row.sources.get("status", ()) if not is_null(cell)]
-    cells = status_cells if is_null(good_cell) else [good_cell, *status_cells]
-    stated_good = False if read_flag(row, "rolled_back") else _parse_good(good_cell)
+    all_cells = status_cells if is_null(good_cell) else [good_cell, *status_cells]
+    # An explicit verdict overrides the status columns: True is good, False is bad, and None is not stated.
+    explicit_verdict = False if read_flag(row, "rolled_back") else _parse_good(good_cell)
 
-    unreleased = [cell for cell in cells if _get_status(cell) in UNRELEASED_STATUSES]
+    unreleased = [cell for cell in all_cells if _get_status(cell) in UNRELEASED_STATUSES]
     unreleased += [row.get_cell(name) for name in ("cancelled", "draft") if read_flag(row, name)]
     if unreleased:
         return DeploymentStatus(skip_reason=f"Not released: {unreleased[0].description}.")
@@ -79,18 +80,19 @@ def read_deployment_status(row: Row) -> DeploymentStatus:
     failed = [cell for cell in status_cells if _get_status(cell) in FAILED_STATUSES]
     if read_flag(row, "failed"):
         failed.append(row.get_cell("failed"))
-    is_stated_bad = stated_good is False
+    # "Failed" is read as never having gone live, unless the row also says that it was bad or rolled back.
+    is_stated_bad = explicit_verdict is False
     if failed and not is_stated_bad:
         return DeploymentStatus(
             skip_reason=f"Not released: {failed[0].description}. If it went live, change the status to “bad”."
         )
 
-    unknown = [cell for cell in cells if not _is_recognised(cell)]
+    unknown = [cell for cell in all_cells if not _is_recognised(cell)]
     warnings = tuple(f"Unknown status: {cell.description}. The row is treated as released." for cell in unknown)
-    good = stated_good
-    if good is None:
-        good = _infer_good(status_cells, has_unknown_status=bool(unknown))
-    return DeploymentStatus(good, warnings=warnings)
+    verdict = explicit_verdict
+    if verdict is None:
+        verdict = _infer_good(status_cells, has_unknown_status=bool(unknown))
+    return DeploymentStatus(verdict, warnings=warnings)
 
 
 def _is_recognised(cell: Cell) -> bool:

@@ -132,7 +132,7 @@ def create_environment(
         )
         for role, connection in role_connections
     )
-    create_switch(environment)
+    create_switch(environment)  # the kill switch through which freezes stop its rollbacks
     set_requirement(environment, requires_verification_in)
     for role, connection in role_connections:
         authorise_runner(environment, role, connection, by=by, is_new=True)
@@ -176,7 +176,7 @@ def change_environment(
         rename_environment(environment, name, by=by)
     changes = []
     old_kind = environment.kind
-    old_sources = _get_sources(environment)
+    old_sources = _get_sources(environment)  # the URL and connections that its data is read from
     if kind is not None:
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
     changes += _set_verification_settings(environment, public_url, serving, verification_minutes)
@@ -190,7 +190,7 @@ def change_environment(
     role_changes = _set_roles(environment, connections, by)
     changes += role_changes
     if role_changes and "hosting" in connections:
-        _forget_host_findings(environment)
+        _forget_host_findings(environment)  # what the previous hosting provider reported no longer applies
     if role_changes or environment.kind != old_kind:
         record_production_accounts(environment)
         sync_blocked_connections(environment.organisation_id)
@@ -227,7 +227,10 @@ def _set_verification_settings(
 
 
 def _change_kind(environment: Environment, kind: str, open_requests: list[ApprovalRequest], by: Actor) -> list[str]:
-    """Change the kind, or request approval for that, and describe the changes that were made."""
+    """Change the environment's kind and return descriptions of what changed.
+
+    A change to a non-production kind may need a second person's approval. Nothing changes while that is pending.
+    """
     if kind == environment.kind:
         return []
     if not is_production(kind):
@@ -239,8 +242,9 @@ def _change_kind(environment: Environment, kind: str, open_requests: list[Approv
 
 def _forget_host_findings(environment: Environment) -> None:
     """Discard what only the former hosting provider reported: unconfirmed deployments and a rollout in progress."""
+    # False means that the old provider did not list the deployment. None leaves it for the new provider to decide.
     environment.deployments.filter(confirmed=False).update(confirmed=None)
-    if environment.desired_id:
+    if environment.desired_id:  # the release that is being rolled out
         environment.desired = None
         environment.stuck_reason = ""
         environment.host_report = {}

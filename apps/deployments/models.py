@@ -202,7 +202,7 @@ class Environment(OrganisationRow):
 
     @property
     def live_problem(self) -> str:
-        """The fault that the hosting provider last reported in the live release, unless that has changed since."""
+        """The fault that the hosting provider last reported, or "" if another release has gone live since then."""
         problem: str = self.host_report.get("live_problem", "")
         if not problem or not self.live_since:
             return problem
@@ -216,12 +216,12 @@ class Environment(OrganisationRow):
 
     @property
     def stuck_upgrade(self) -> Deployment | None:
-        """The stuck release, if an older one still serves in its place. A stuck rollback does not count."""
+        """The release whose rollout is stuck while an older one is still live, or None."""
         stuck = self.stuck_release
-        live = self.live if self.stuck_reason else None
+        live = self.live if self.stuck_reason else None  # avoids a query when nothing is stuck
         if not stuck or not live or stuck == live:
             return None
-        return stuck if stuck.deployed_at >= live.deployed_at else None
+        return stuck if stuck.deployed_at >= live.deployed_at else None  # an older one is a stuck rollback
 
     def to_ref(self) -> EnvironmentRef:
         """Return the environment as a runner's allowlist sees it."""
@@ -240,12 +240,11 @@ class Environment(OrganisationRow):
     def rollback_source(self, target: Deployment | None = None) -> Deployment | None:
         """Return the release that a rollback to `target` replaces.
 
-        That is the live release, unless the rollback undoes an incomplete rollout: a stuck upgrade, or any rollout
-        when the target is the release that still serves.
+        `live` is the release that serves traffic, and `desired` is the one being rolled out, if any.
         """
-        if target is not None and target.pk == self.desired_id:
+        if target is not None and target.pk == self.desired_id:  # the rollback completes the rollout
             return self.live
-        if target is not None and target.pk == self.live_id:
+        if target is not None and target.pk == self.live_id:  # the rollback undoes the rollout
             return self.desired or self.live
         return self.stuck_upgrade or self.live
 
@@ -385,7 +384,7 @@ class Deployment(DeploymentImageFields, OrganisationRow):
 
     @property
     def verification(self) -> Verification:
-        """The automatic verdict. A person's verdict is in `good`."""
+        """The result of automatically verifying this deployment. A person's own verdict is in the `good` field."""
         if self.verification_state:
             return Verification(VerificationState(self.verification_state), self.verification_reason)
         if self.served_at is None:
@@ -415,7 +414,7 @@ class Deployment(DeploymentImageFields, OrganisationRow):
         self.add_alias(former_reference)
 
     def has_same_release(self, other: Deployment | None) -> bool:
-        """Return True if `other` is a different deployment of the same code, and not of another image of it."""
+        """Return True if `other` is a separate deployment of the same release, meaning the same code and image."""
         if other is None or other == self:
             return False
         return self.release_id is not None and self.release_id == other.release_id
@@ -491,7 +490,9 @@ class Freeze(OrganisationRow):
             return False
         if self.scope == "environment":
             return self.environment_id == environment.pk
-        return self.scope != "service" or self.service_id == environment.service_id
+        if self.scope == "service":
+            return self.service_id == environment.service_id
+        return True  # organisation-wide or global
 
 
 def prefetch_open_pins() -> models.Prefetch:

@@ -79,7 +79,7 @@ def get_production_environments(
 def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
     """Return a summary for each environment, in order. Always four queries."""
     queryset = (
-        environments.defer(None)
+        environments.defer(None)  # load any fields that the caller deferred
         .select_related("service", "live", "desired")
         .annotate(rollback_target_id=Precompiled(Environment, _build_rollback_target_subquery, UUIDField()))
         .prefetch_related(
@@ -89,7 +89,7 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
     )
     loaded = list(queryset)
 
-    # The live release of a stuck upgrade is a candidate target too.
+    # If a rollout is stuck, the old release that is still live may be the one to roll back to.
     target_ids = {environment.rollback_target_id for environment in loaded}
     target_ids |= {environment.live_id for environment in loaded if environment.stuck_upgrade}
     target_ids.discard(None)
@@ -99,7 +99,7 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
 
 
 def _build_rollback_target_subquery() -> Coalesce:
-    """Select the default target. One that is no longer available is chosen only as a last resort.
+    """Select the ID of an environment's default rollback target, preferring one that is still available.
 
     Both subqueries follow the index order and stop at the first match, regardless of the number of releases.
     """
@@ -110,9 +110,10 @@ def _build_rollback_target_subquery() -> Coalesce:
 
 
 def _build_summary(environment: Any, targets_by_id: Mapping[UUID, Deployment]) -> ProductionSummary:
+    """Summarise an environment that `summarize_environments` has loaded with its annotations and prefetches."""
     hosting_connections = [link.connection for link in environment.connections.all() if link.role == "hosting"]
     rollback_target = targets_by_id.get(environment.rollback_target_id)
-    # A stuck upgrade is rolled back to the release that is still serving, if that is eligible.
+    # If a rollout is stuck, the old release is still live. Rolling back then means returning to that release.
     if environment.stuck_upgrade and get_eligibility(targets_by_id[environment.live_id]).is_eligible:
         rollback_target = targets_by_id[environment.live_id]
     return ProductionSummary(

@@ -22,7 +22,7 @@ def may_register(person: Actor, target: PermissionTarget | None = None) -> Permi
 
 
 def may_see_releases(person: Actor, target: PermissionTarget | None = None) -> PermissionResult:
-    """Releases are visible with internal visibility or permission to register them, in both the UI and the API."""
+    """Check that the person may register deployments or see internal details, on `target` or, if None, anywhere."""
     if target is None:
         return ALLOWED if may_in_any_scope(person, REGISTER_DEPLOYMENTS) else may_in_any_scope(person, SEE_INTERNAL)
     return ALLOWED if may(person, REGISTER_DEPLOYMENTS, target) else may(person, SEE_INTERNAL, target)
@@ -69,11 +69,11 @@ def may_request_lift(person: Actor, freeze: Freeze | None = None) -> PermissionR
 
 
 def is_installation_operator(person: Actor) -> bool:
-    """Return True if the person is a superuser, who is responsible for all organisations.
+    """Return True if the person is an active superuser, who is responsible for all organisations.
 
-    On the command line, every user counts as an operator.
+    Anyone who uses the server's command line also counts as an operator, but that is not decided here.
     """
-    user = getattr(person, "user", None)
+    user = getattr(person, "user", None)  # not every kind of actor has a user account
     return bool(user and user.is_active and user.is_superuser)
 
 

@@ -99,7 +99,7 @@ class ReleasePicker(QuerySetPicker):
             version = term[1:] if V_PREFIX_RE.match(term) else term  # strip the "v" of "v1.2"
             text_match = Q(author__icontains=term) | Q(summary__icontains=term) | Q(reference__iexact=term)
             matches = matches.filter(Q(version__icontains=version) | Q(commit__istartswith=term) | text_match)
-        return self._load_choices(matches[: MAX_SUGGESTIONS + 1])
+        return self._load_choices(matches[: MAX_SUGGESTIONS + 1])  # the extra row shows that there are more
 
     def find_by_name(self, query: str) -> list[Choice]:
         """Return the deployments with exactly this version, commit or reference. One query."""
@@ -109,7 +109,8 @@ class ReleasePicker(QuerySetPicker):
         exact_match = Q(commit__iexact=search_text) | Q(reference=search_text)
         for version in list_spellings(search_text):
             exact_match |= Q(version__iexact=version)
-        return self._load_choices(self.rows.filter(exact_match)[: MAX_SUGGESTIONS + 1])
+        matches = self.rows.filter(exact_match)
+        return self._load_choices(matches[: MAX_SUGGESTIONS + 1])  # the extra row shows that there are more
 
     def get_note(self, row: Deployment) -> str:
         """Return the deployment's time and author, since a version can be deployed more than once."""
@@ -140,8 +141,8 @@ def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer both services and environments, for settings that can apply to either."""
     return CompositePicker(
         {
-            "service": ServiceScopePicker(build_service_picker(person, "").all_rows),
-            "environment": build_environment_picker(person, ""),
+            "service": ServiceScopePicker(build_service_picker(person, qualifier="").all_rows),
+            "environment": build_environment_picker(person, qualifier=""),
         }
     )
 
@@ -150,7 +151,7 @@ def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
     global_choice = Choice("all", "All organisations in this installation", instance="all")
     return CompositePicker(
-        build_scope_picker(person, "").pickers,
+        build_scope_picker(person, qualifier="").pickers,
         first=[Choice("organisation", "Entire organisation", instance="organisation")],
         last=[global_choice] if may_freeze(person, "all") else [],
     )
@@ -164,6 +165,7 @@ def build_release_picker(person: Person, qualifier: str) -> ReleasePicker:
     except ValueError:
         deployments = visible.none()
     deployments = filter_by_visibility(deployments, get_release_visibility(person))
-    if "," in qualifier:
+    has_several_environments = "," in qualifier
+    if has_several_environments:
         return SpanningReleasePicker(deployments.select_related("environment__service"))
     return ReleasePicker(deployments)

@@ -33,10 +33,10 @@ def get_switches(freeze: Freeze) -> QuerySet[FreezeSwitch]:
 
 
 def lock_switches(switches: QuerySet[FreezeSwitch], organisation_id: UUID) -> None:
-    """Lock the kill switches. This waits for rollbacks that are recording an intent to act, and blocks new intents.
+    """Lock the kill switches, so that no rollback in their environments can start another provider request.
 
-    A coordinated rollback locks the switches of all its environments. Those are locked here too, in the same
-    order, because locking one later for a shared connection could deadlock.
+    The switches of unfinished multi-environment rollbacks are locked too, in the order that those rollbacks use.
+    Otherwise, locking one of them later in this transaction, to block a shared connection, could deadlock.
     """
     coordinated = Environment.objects.filter(
         organisation_id=organisation_id, rollbacks__group__isnull=False, rollbacks__group__finished_at=None
@@ -66,7 +66,7 @@ def create_switch(environment: Environment) -> FreezeSwitch:
         organisation_id=environment.organisation_id,
         environment=environment,
         frozen=is_frozen,
-        generation=1 if is_frozen else 0,
+        generation=1 if is_frozen else 0,  # counts changes to the switch
     )
 
 
@@ -80,7 +80,10 @@ def format_scope(freeze: Freeze) -> str:
 
 
 def join_global_freezes(organisation_id: UUID) -> None:
-    """Add rows for the active global freezes to an organisation that was created after they started."""
+    """Apply the active global freezes to an organisation that was created after they started.
+
+    A global freeze is stored as one row per organisation, all with the same `group_id`.
+    """
     global_freezes = Freeze.objects.active().exclude(group_id=None)
     own_freezes = Freeze.objects.exclude(group_id=None).filter(organisation_id=organisation_id)  # includes lifted ones
     joined_group_ids = set(own_freezes.values_list("group_id", flat=True))

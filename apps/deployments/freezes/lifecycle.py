@@ -108,6 +108,6 @@ def _create_freeze(
         get_switches(new_freeze).update(frozen=True, generation=F("generation") + 1)
     new_freeze.save(force_insert=True)
     if stops == "rollbacks":
-        sync_blocked_connections(organisation.pk)
+        sync_blocked_connections(organisation.pk)  # reads the active freezes, so it must follow the save
     record_event(events.FREEZE_CREATED, new_freeze, by=by, stops=stops, scope=format_scope(new_freeze), reason=reason)
     return new_freeze

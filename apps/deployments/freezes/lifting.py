@@ -118,7 +118,9 @@ class CommandLineOperator:
 
 @transaction.atomic
 def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, requester: Person, approver: Person) -> None:
-    """Lift a freeze from the command line if `approver` could approve it alone. The request is voided, not voted on.
+    """Lift a freeze from the command line, provided that `approver`'s vote is the only one still needed.
+
+    No vote is recorded: the approval request is cancelled instead.
 
     Raises ForbiddenError if `approver` may not vote, and ApplicationError if more approvals are required.
     """
@@ -130,7 +132,7 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
     operator = CommandLineOperator(requester=requester, approver=approver)
     approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     lift(freeze, by=operator)
-    if freeze.group_id:
+    if freeze.group_id:  # a global freeze, which has a row in every organisation
         transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))
 
 
@@ -146,10 +148,10 @@ def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
 
 
 def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
-    """Lift the freeze in the transaction of the deciding vote.
+    """Lift the freeze once its lift request is approved, in the same transaction as the last vote.
 
-    Each organisation lifts its own row of a global freeze, after reviewing its own runs. If an installation operator
-    made the request, the other rows are lifted one by one after the commit and stay frozen until then.
+    A global freeze has one row per organisation, linked by `group_id`. Normally each organisation reviews its own runs
+    and lifts its own row. If a superuser made the request, the other rows are lifted too, after the commit.
 
     Lock order: the organisation is locked before the voters, as it is when a role is revoked.
     """
@@ -182,6 +184,7 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
     """
     roles = [role.slug for role in list_roles_with_permission(freeze.organisation_id, FREEZE, freeze)]
     requirement = ApprovalRequirement(any_of=sorted(roles), needed=1)
+    # The requester counts as the first of the two users. `floor` lets any stricter rule override this one.
     minimum_rule = SubjectPolicy(
         "Two users with the freeze permission", requirement, expires_minutes=LIFT_EXPIRES_MINUTES, floor=True
     )
@@ -199,6 +202,7 @@ def _list_scopes(freeze: Freeze) -> tuple[EnvironmentScope, ...]:
     scopes: list[EnvironmentScope] = []
     for environment in _list_frozen_environments(freeze):
         scopes.extend(get_environment_scopes(environment))
+        # An environment that shares a provider account with production is also subject to production's rules.
         if match_production_uses(production_uses, environment.connections.all()):
             scopes.extend(get_environment_scopes(environment, reaches_production=True))
     return tuple(dict.fromkeys(scopes))  # deduplicate, preserving order

@@ -42,12 +42,16 @@ class SharedAccountBlock:
 
 
 def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
-    """Return the connections that one organisation's freezes block through shared accounts. At most three queries."""
+    """Return a block for each freeze and each connection that shares a provider account with a frozen environment.
+
+    The freezes must belong to one organisation. At most three queries.
+    """
+    # Only environment and service freezes matter, because wider ones already cover every environment.
     narrow_freezes = [freeze for freeze in freezes if freeze.scope in NARROW_SCOPES]
     if not narrow_freezes:
         return []
     organisation_id = narrow_freezes[0].organisation_id
-    uses = list_account_uses(organisation_id)
+    uses = list_account_uses(organisation_id)  # which environment uses which provider accounts
     connections = Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
     accounts_by_connection = {connection: get_target_accounts(connection) for connection in connections}
     blocks = []
@@ -75,7 +79,11 @@ def attach_shared_connections(freezes: list[Freeze]) -> list[Freeze]:
 def find_blocks_in_environment(
     environment: Environment, connection_ids: Iterable[UUID | str], stops: str = "rollbacks"
 ) -> list[SharedAccountBlock]:
-    """Return the blocks on these connections that come from freezes not covering the environment."""
+    """Return the blocks on these connections that are caused by freezes of other environments.
+
+    A freeze also blocks any connection that shares a provider account with the frozen environment. `stops` is the type
+    of freeze: "rollbacks" or "deployments".
+    """
     freezes = Freeze.objects.active().filter(
         organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES
     )
@@ -92,10 +100,11 @@ def find_release_blocks(environment: Environment) -> list[SharedAccountBlock]:
 
 
 def sync_blocked_connections(organisation_id: UUID) -> None:
-    """Update the blocked connections on each kill switch. The caller must have locked the organisation.
+    """Store on each environment's kill switch the connections that freezes of other environments block.
 
-    A plan keeps the connections that it named, so each switch lists all blocked connections, whether or not its
-    environment still uses them.
+    A freeze blocks every connection that shares a provider account with a frozen environment. A switch lists even those
+    that its environment no longer uses, because an existing rollback plan may still name them.
+    The caller must have locked the organisation.
     """
     active_freezes = Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks")
     blocks = find_shared_blocks(active_freezes.select_related(*RELATED_FIELDS))
@@ -106,7 +115,7 @@ def sync_blocked_connections(organisation_id: UUID) -> None:
         if blocked_ids != switch.frozen_connections:
             changes[switch.pk] = blocked_ids
 
-    # The write lock waits for rollbacks that hold the switch while recording an intent to act.
+    # The write lock waits for any rollback that has locked the switch to record its next provider request.
     for switch in FreezeSwitch.objects.filter(pk__in=changes).select_for_update().order_by("pk"):
         switch.frozen_connections = changes[switch.pk]
         switch.generation += 1

@@ -33,10 +33,9 @@ AFFECTED_PERMISSIONS = frozenset({APPROVE, APPROVE_RESTORES})
 
 
 def record_production_accounts(environment: Environment) -> None:
-    """Store the accounts that the environment's connections act on and their ambient credentials, if it is production.
+    """Record the provider accounts and credentials of a production environment, so that they count as production.
 
-    Call it before and after its connections or its kind change. Accounts that were released earlier count as production
-    again.
+    Call it before and after the environment's connections or kind change.
     """
     if not is_production(environment.kind):
         return
@@ -59,7 +58,7 @@ def record_production_accounts(environment: Environment) -> None:
                 connection=link.connection,
                 accounts=accounts,
             )
-        elif existing[key].released_at:
+        elif existing[key].released_at:  # their production status was removed, but production uses them again
             ProductionAccount.objects.filter(pk=existing[key].pk).update(released_at=None, released_by=None)
     ProductionAccount.objects.bulk_create(to_create.values())
 

@@ -79,9 +79,10 @@ def list_account_uses(organisation_id: UUID) -> list[AccountUse]:
 
 
 def list_production_uses(organisation_id: UUID) -> list[AccountUse]:
-    """Return production's current uses, one per connection, and its past uses. Three queries."""
+    """Return production's current uses of provider accounts, one per connection, and its past uses. Three queries."""
     links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).exclude(role__in=NOTIFICATION_ROLES)
     production_links = links.exclude(non_production_filter("environment__"))
+    # Many environments can share a connection, so load only one production link for each connection.
     first_link = production_links.filter(connection=OuterRef("pk")).order_by("pk").values("pk")[:1]
     connections = Connection.objects.filter(organisation_id=organisation_id)
     first_link_ids = list(connections.values_list(Subquery(first_link), flat=True))
@@ -123,13 +124,13 @@ def match_production_uses(
 
 
 def find_production_use(production_uses: Sequence[AccountUse], connection: Connection) -> AccountUse | None:
-    """Return the production use that makes the connection count as production, if any."""
+    """Return the production use with which the connection shares a provider account or a credential, or None."""
     accounts = get_target_accounts(connection)
     for use in production_uses:
         if use.acts_on(accounts):
             return use
 
-    # Sharing an ambient credential with production counts too, unless the connection is marked as separate.
+    # Ambient credentials, such as an assumed AWS role, count too, unless the connection is marked as separate.
     if connection.is_marked_separate or not production_uses:
         return None
     for credential in list_ambient_credentials(connection):

@@ -45,21 +45,22 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
     # Process the rows whose reference the provider lists first, so that no other row is matched to that entry.
     pending.sort(key=lambda deployment: deployment.reference not in report.deployments)
     candidates = _build_candidates(environment, report, deployments)
+    # A deployment is either registered by a user or pipeline, or discovered by polling the provider.
     registered = [deployment for deployment in deployments if not deployment.discovered]
-    latest = max(registered, key=lambda deployment: deployment.registered_at or deployment.created_at, default=None)
+    last_registered = max(registered, key=lambda row: row.registered_at or row.created_at, default=None)
 
     for deployment in pending:
-        is_replaced = deployment.served_at is not None and deployment.pk != environment.live_id
-        may_match_by_time = deployment == latest and not is_replaced  # only for the most recent registration
+        is_no_longer_live = deployment.served_at is not None and deployment.pk != environment.live_id
+        may_match_by_time = deployment == last_registered and not is_no_longer_live
         match = _match_pending(deployment, candidates, may_match_by_time=may_match_by_time)
-        if survivor := find_survivor(deployment, deployments):
-            merge_deployments(survivor, deployment)
+        if merge_target := find_survivor(deployment, deployments):  # an earlier merge was postponed
+            merge_deployments(merge_target, deployment)
         elif match is None:
             _keep_unmatched(environment, deployment, report)
             continue
-        elif match.deployment:
+        elif match.deployment:  # the provider's entry already has a row, so this one is a duplicate
             merge_deployments(match.deployment, deployment)
-        elif match.hosted:
+        elif match.hosted:  # the entry has no row yet, so this one becomes its row
             _adopt(environment, deployment, match.hosted, report)
         # Merging and adopting change the stored rows, so reload them before the next match.
         environment.refresh_from_db(fields=["live", "desired"])
@@ -71,9 +72,10 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
 
 
 def list_candidates(environment: Environment, report: HostReport | None, reference: str = "") -> list[Candidate]:
-    """Return the deployments that a registration may match: the report's entries, then other confirmed rows.
+    """Return the known deployments that a newly registered one may turn out to be.
 
-    Of the confirmed rows, only the most recent ones and the one with `reference` are considered.
+    Those in the provider's report come first. They are followed by confirmed deployments that the report omits,
+    limited to the most recent ones and the one with `reference`.
     """
     candidates: list[Candidate] = []
     if report:
@@ -90,9 +92,10 @@ def list_candidates(environment: Environment, report: HostReport | None, referen
 
 
 def _list_entries(report: HostReport) -> list[HostedDeployment]:
-    """Return the listed deployments, newest first, and a bare entry for each live reference that is not listed."""
+    """Return the provider's deployments, newest first, then a placeholder for each live one that its list omits."""
     entries = list(dict.fromkeys(report.deployments.values()))  # a deployment can appear under several references
     unlisted = sorted(_get_live_references(report) - report.deployments.keys())
+    # Only their references are known. None stands for an unknown value.
     return entries + [
         HostedDeployment(reference, created_at=None, ready=True, served_production=None) for reference in unlisted
     ]
@@ -102,6 +105,7 @@ def _get_live_references(report: HostReport) -> set[str]:
     """Return the references of the deployments that serve traffic or are being rolled out."""
     if not report.live:
         return set()
+    # `moving_to` is the target of a rollout, and `shares` has the references between which traffic is split.
     references = [report.live.reference, report.live.moving_to, *report.live.shares]
     return {reference for reference in references if reference}
 
@@ -112,11 +116,14 @@ def _load_deployments(environment: Environment, report: HostReport) -> list[Depl
     references = [reference for hosted in entries for reference in hosted.references]
     immutable_ids = [hosted.immutable_id for hosted in entries if hosted.immutable_id]
     condition = Q(reference__in=references) | Q(immutable_id__in=immutable_ids)
+    # An empty, incomplete report says nothing about unconfirmed deployments.
     if report.deployments or report.is_complete:
         creation_times = [hosted.created_at for hosted in entries if hosted.created_at]
         oldest = min(creation_times, default=environment.created_at)
+        # A pipeline may register a deployment shortly before the provider creates it.
+        earliest_match_at = oldest - MAX_REGISTRATION_LEAD
         # `confirmed` is False if the provider did not list the deployment earlier, and None if that is undecided.
-        condition |= Q(confirmed=False) | Q(confirmed=None, deployed_at__gte=oldest - MAX_REGISTRATION_LEAD)
+        condition |= Q(confirmed=False) | Q(confirmed=None, deployed_at__gte=earliest_match_at)
     return list(environment.deployments.filter(condition).order_by("-deployed_at", "-pk"))
 
 
@@ -129,36 +136,39 @@ def _build_candidates(
 
 
 def _build_candidate(hosted: HostedDeployment, confirmed: Sequence[Deployment], report: HostReport) -> Candidate:
-    """Build a match candidate from a provider's entry and its confirmed deployment, if it has one."""
+    """Pair the provider's record `hosted` with our confirmed row for it, if any, for matching other rows against."""
     if hosted.immutable_id:
-        related = [row for row in confirmed if row.immutable_id == hosted.immutable_id]
+        revision_rows = [row for row in confirmed if row.immutable_id == hosted.immutable_id]
     else:
-        related = [row for row in confirmed if row.reference in hosted.references]
-    matches = related
+        revision_rows = [row for row in confirmed if row.reference in hosted.references]
+    matches = revision_rows
     if hosted.immutable_id and hosted.image_digest:
-        # One revision can have run several images, because an image tag can move.
-        with_same_digest = [row for row in related if row.image_digest == hosted.image_digest]
-        without_digest = [row for row in related if not row.image_digest]
+        # One revision can have run several images, because a tag such as "latest" can move to another image.
+        with_same_digest = [row for row in revision_rows if row.image_digest == hosted.image_digest]
+        without_digest = [row for row in revision_rows if not row.image_digest]
         matches = with_same_digest or without_digest
 
-    is_revision_number = bool(hosted.immutable_id) and not hosted.version
-    version = "" if is_revision_number else infer_version(hosted.reference, hosted)
+    # Providers set `immutable_id` if their references are reusable revision numbers, which do not identify a version.
+    has_only_revision_number = bool(hosted.immutable_id) and not hosted.version
+    version = "" if has_only_revision_number else infer_version(hosted.reference, hosted)
     identity = Identity(hosted.reference, version, hosted.commit, hosted.image_digest)
     if not matches:
-        deployed_at = _estimate_time(hosted, report, has_moved_tag=bool(related))
+        has_moved_tag = bool(revision_rows)  # we know this revision, but only with other images
+        deployed_at = _estimate_time(hosted, report, has_moved_tag=has_moved_tag)
         return Candidate(identity, hosted.aliases, deployed_at, hosted, deployment=None)
 
     deployment = matches[0]
     identity = replace(identity, image_digest=hosted.image_digest or deployment.image_digest)
-    if not deployment.discovered:  # a registered version and commit take precedence over the provider's
+    if not deployment.discovered:  # a user or pipeline registered it, and their values override the provider's
         identity = replace(identity, version=deployment.version, commit=deployment.commit)
     return Candidate(identity, (*hosted.aliases, *deployment.aliases), deployment.deployed_at, hosted, deployment)
 
 
 def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: bool) -> datetime | None:
-    """Estimate when a provider's entry was deployed, or return None if that is unknown.
+    """Estimate when a deployment that the provider lists was made, or return None if that is unknown.
 
-    Its creation time does not apply once its image tag has moved. A live entry falls back to the time of the report.
+    `has_moved_tag` means that its image tag now points to another image, so its creation time is that of the old one.
+    Without a usable creation time, a live deployment is dated to when the report was fetched.
     """
     if hosted.created_at and not has_moved_tag:
         return hosted.created_at
@@ -170,10 +180,10 @@ def _match_pending(
     deployment: Deployment, candidates: Sequence[Candidate], *, may_match_by_time: bool
 ) -> Candidate | None:
     """Return the provider's entry that an unconfirmed deployment describes, or None if there is no safe match."""
-    claim = Identity.from_deployment(deployment)
-    match = matching.match_by_evidence(claim, deployment.deployed_at, candidates)
+    identity = Identity.from_deployment(deployment)  # its reference, version, commit and image digest
+    match = matching.match_by_evidence(identity, deployment.deployed_at, candidates)
     if match is None and may_match_by_time:
-        match = matching.match_by_time(claim, deployment.deployed_at, candidates)
+        match = matching.match_by_time(identity, deployment.deployed_at, candidates)
     if match is None or match.hosted is None:
         return None
     if deployment.immutable_id and deployment.immutable_id != match.hosted.immutable_id:
@@ -181,34 +191,37 @@ def _match_pending(
     if deployment.reference in match.hosted.references:
         return match
 
-    # The references differ, which is acceptable only for a registration within the provider's current history.
+    # The references differ. A pipeline may register its own reference, but a discovered row got it from the provider.
     if deployment.discovered:
         return None
+    # Reject a row from before the provider restarted its numbering, allowing for pipelines that register a bit early.
     history_started_at = match.hosted.history_started_at
     if history_started_at and history_started_at - deployment.created_at > MAX_REGISTRATION_LEAD:
         return None
-    # A row that has been live must not be matched to a later rebuild.
+    # If the row has been live, an entry from a very different time is a separate deployment of the same code.
     is_other_deployment = deployment.served_at and match.get_gap(deployment.deployed_at) > MAX_REGISTRATION_LEAD
     return None if is_other_deployment else match
 
 
 def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeployment, report: HostReport) -> None:
-    """Confirm a pending deployment as the provider's entry `hosted`, and complete it with the entry's data."""
-    was_unlisted = deployment.confirmed is False
+    """Confirm that our unconfirmed deployment is the provider's record `hosted`, and copy missing details from it."""
+    was_unlisted = deployment.confirmed is False  # an earlier report lacked it; None would mean undecided
     if was_unlisted and not hosted.immutable_id:
-        # Use the primary reference, as polling would have if it had seen the entry first.
+        # Require the main reference, not an alias, as if polling the provider had created this row.
         needs_new_reference = deployment.reference != hosted.reference
     else:
         needs_new_reference = deployment.reference not in hosted.references
 
     if needs_new_reference:
-        is_adopted = _adopt_reference(environment, deployment, hosted, report)
-        if not is_adopted:
+        was_reference_free = _adopt_reference(environment, deployment, hosted, report)
+        if not was_reference_free:
             return
     elif was_unlisted:
         deployment.deployed_at = hosted.created_at or report.fetched_at
-    # In the remaining case, `find_deployment` records the digest after checking whether the image tag has moved.
-    if needs_new_reference or not hosted.immutable_id:
+
+    # An existing revision may now run another image. `find_deployment` checks that before it stores the digest.
+    is_existing_revision = bool(hosted.immutable_id) and not needs_new_reference
+    if not is_existing_revision:
         deployment.image_digest = deployment.image_digest or hosted.image_digest
     _fill_commit_details(deployment, hosted)
 
@@ -219,7 +232,7 @@ def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeplo
         deployment.checked_at = None
     deployment.confirmed = True
     deployment.save(update_fields=ADOPTED_FIELDS)
-    link_deployment(deployment)
+    link_deployment(deployment)  # to its release
     if is_correction:
         details = {"host": report.host, "reference": deployment.reference}
         record_event(events.DEPLOYMENT_CONFIRMED, deployment, details, by=SYSTEM, **get_deployment_names(deployment))
@@ -228,12 +241,13 @@ def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeplo
 def _adopt_reference(
     environment: Environment, deployment: Deployment, hosted: HostedDeployment, report: HostReport
 ) -> bool:
-    """Copy the reference, immutable ID and time of the provider's entry to the deployment, without saving.
+    """Copy the reference, immutable ID and time from the provider's record `hosted` to our deployment, without saving.
 
-    Returns False and changes nothing if the reference belongs to a row that could not be merged yet.
+    Returns False and changes nothing if another deployment, which could not be merged yet, has that reference.
     """
     overrides: deployment_identity.IdentityFields = {}
-    if hosted.immutable_id:  # a revision whose image tag has moved needs its own reference and time
+    if hosted.immutable_id:
+        # If this revision ran another image before, that deployment has its reference and time, so derive new ones.
         overrides = deployment_identity.get_identity_fields(environment, hosted, deployment.version, report.fetched_at)
     reference = overrides.get("reference", hosted.reference[:200])
     if environment.deployments.filter(reference=reference).exists():
@@ -254,10 +268,13 @@ def _fill_commit_details(deployment: Deployment, hosted: HostedDeployment) -> No
 
 
 def _keep_unmatched(environment: Environment, deployment: Deployment, report: HostReport) -> None:
-    """Update the `confirmed` state of a pending deployment that matched no entry in the provider's report."""
+    """Update a pending deployment that matched no entry in the provider's report.
+
+    `confirmed` becomes True if the provider must once have had it, and False if the report should have listed it.
+    """
     is_listed = deployment.reference in report.deployments
     served_under_listed_reference = is_listed and deployment.served_at is not None
-    if deployment.immutable_id or served_under_listed_reference:  # either proves that the provider had it
+    if deployment.immutable_id or served_under_listed_reference:  # only the provider assigns immutable IDs
         deployment.confirmed = True
         deployment.save(update_fields=["confirmed"])
         return
@@ -265,10 +282,11 @@ def _keep_unmatched(environment: Environment, deployment: Deployment, report: Ho
         deployment.replace_reference(deployment_identity.build_unique_reference(deployment.reference, deployment.pk))
         deployment.save(update_fields=["reference", "aliases"])
 
-    # Absence from the report does not disprove a deployment that was seen live: the provider may have deleted it.
+    # A deployment that was seen live may just have been deleted at the provider. That does not apply if we only assumed
+    # it to be live because it was registered, and the provider reports something else as live.
     is_assumed_live = environment.live_id == deployment.pk and environment.live_source == SOURCE_REGISTRATION
-    is_contradicted = is_assumed_live and bool(_get_live_references(report))
-    was_seen_live = deployment.served_at is not None and not is_contradicted
+    is_wrongly_assumed_live = is_assumed_live and bool(_get_live_references(report))
+    was_seen_live = deployment.served_at is not None and not is_wrongly_assumed_live
     if was_seen_live:
         return
     if deployment.confirmed is None and report.is_complete_since(deployment.deployed_at):
@@ -279,10 +297,13 @@ def _keep_unmatched(environment: Environment, deployment: Deployment, report: Ho
 def _discover_missed(
     environment: Environment, report: HostReport, candidates: Sequence[Candidate], deployments: Sequence[Deployment]
 ) -> None:
-    """Create rows for deployments that were made after the environment was added and replaced before a poll."""
+    """Create rows for deployments that polling missed because they were replaced between two polls.
+
+    Deployments from before the environment was added to the portal are ignored.
+    """
     live_references = _get_live_references(report)
     stored_ids = {deployment.immutable_id for deployment in deployments if deployment.immutable_id}
-    is_older_than_live = False
+    is_older_than_live = False  # true for every entry after the live one
     for candidate in candidates:  # newest first
         hosted = candidate.hosted
         assert hosted is not None
@@ -295,7 +316,8 @@ def _discover_missed(
 
         was_deployed = hosted.served_production
         if was_deployed is None:
-            # An entry newer than the live one may be only a build, unless an immutable ID shows that it is a revision.
+            # The provider does not track this. An entry newer than the live one may be a build that was never deployed,
+            # unless it has an immutable ID, which marks a revision of the running workload.
             was_deployed = is_older_than_live or bool(hosted.immutable_id)
         if not was_deployed:
             continue
