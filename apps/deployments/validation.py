@@ -107,7 +107,10 @@ def clean_public_url(value: str) -> str:
 
 
 def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, str]:
-    """Return the version endpoint: a path plus either a header or a JSON path. Raises InvalidInputError."""
+    """Validate the "serving" setting, which says where a service reports its version. Raises InvalidInputError.
+
+    It has a URL path, and either the response header or the JSON path that holds the version.
+    """
     if not endpoint:
         return {}
     for name, value in endpoint.items():
@@ -218,6 +221,7 @@ def _clean_migration(migration: Mapping[str, object], field: str) -> StoredMigra
 
 
 def _clean_env_change(change: object, field: str) -> str | dict[str, str]:
+    """Validate a changed environment variable: its name, or an object that describes it without its value."""
     if isinstance(change, str):
         return clean_text(change, field, limit=200)
     if not isinstance(change, Mapping) or not isinstance(change.get("name"), str):

@@ -24,7 +24,7 @@ def get_commit_hash(version: str, commit: str = "") -> str:
 
 def get_version_number(version: str) -> str:
     """Return a version such as v2.30.4 without its "v", or "" for a branch, a moving tag or a revision number."""
-    version = version.partition(REVISION_SEPARATOR)[0]
+    version, _, _ = version.partition(REVISION_SEPARATOR)  # drops the suffix of "1.2.0 (revision 3)"
     is_number = VERSION_NUMBER_RE.fullmatch(version) and not MOVING_SUFFIX_RE.search(version)
     return _strip_v_prefix(version) if is_number else ""
 

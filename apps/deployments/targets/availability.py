@@ -35,7 +35,8 @@ class Availability:
             return "unusable"
         if self.is_image_unconfirmed:
             return "image_unconfirmed"
-        return "usable" if self.usable and is_recent(self.checked_at, timezone.now(), MAX_CHECK_AGE) else "unchecked"
+        is_confirmed = self.usable and is_recent(self.checked_at, timezone.now(), MAX_CHECK_AGE)
+        return "usable" if is_confirmed else "unchecked"  # the last check was inconclusive or is too old
 
 
 def get_stored_availability(deployment: Deployment) -> Availability:
@@ -45,14 +46,14 @@ def get_stored_availability(deployment: Deployment) -> Availability:
 
 
 def apply_image_report(at_host: Availability, report: ImageReport | None) -> Availability:
-    """Qualify the hosting provider's result: a deployment is usable only if all its images were found."""
+    """Combine the hosting provider's result with the registry check: usable only if all images were found too."""
     if at_host.usable is False:
         return at_host
-    if report is None or report.state == ImageState.PRESENT:
+    if report is None or report.state == ImageState.PRESENT:  # it has no images, or all of them exist
         return at_host
     if report.state == ImageState.MISSING:
         return Availability(usable=False, reason=report.summary, checked_at=report.checked_at, is_image_missing=True)
-    if at_host.usable is None:
+    if at_host.usable is None:  # already unknown, so keep the provider's reason
         return at_host
     # The provider can serve the deployment, but its images could not be confirmed.
     checked_at = report.checked_at or at_host.checked_at

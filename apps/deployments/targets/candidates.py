@@ -81,7 +81,7 @@ class Target:
 
     @property
     def is_eligible_if_available(self) -> bool:
-        """Whether it meets every other condition for the default target.
+        """Whether this could be the default rollback target, provided that the host can still serve it.
 
         It must precede the live release, fail no fitness test, and change the code or undo a stuck rollout.
         """
@@ -105,10 +105,10 @@ class Target:
 
     @property
     def rejection_reason(self) -> str:
-        """The first reason why it is not eligible, or ""."""
+        """The first reason why this deployment cannot be the default rollback target, or ""."""
         if self.is_stuck:
             return "Rollout is stuck."
-        if self.is_live and not self.undoes_rollout:
+        if self.is_live and not self.undoes_rollout:  # the live release is a valid target while an upgrade is stuck
             return "Currently live."
         if self.usable is False:
             return self.usable_reason
@@ -152,11 +152,11 @@ def list_targets(
     visibility: Visibility | None = None,
     allow_unverified: bool = True,
 ) -> list[Target]:
-    """Return the latest deployments as candidates, latest first. Pass them to `select_default`.
+    """Return the latest deployments as possible rollback targets, latest first.
 
     `before` is when the issue began. Older eligible deployments are added if the latest ones include too few. With
     `query_host`, the hosting provider is queried too (2.5 s timeout, cached for 5 s), with the stored results as a
-    fallback. Verdicts name other environments only if they are in `visibility`.
+    fallback. If a release was ruled out in another environment, that is named only if it is in `visibility`.
     """
     host_report = fetch_host_report(environment) if query_host else None
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
@@ -186,7 +186,10 @@ def _load_targets(
     host_report: HostReport | None,
     visibility: Visibility,
 ) -> list[Target]:
-    """Build a candidate from each selected deployment. One query, and another if any has a verdict."""
+    """Assess each selected deployment as a rollback target, for an issue that began at `before`.
+
+    One query, and another if any has a verdict, meaning that its release was rolled back or marked bad.
+    """
     deployments = list(annotate_releases_behind(annotate_eligibility(selection)))
     with_verdict = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
     unredacted = verdicts.get_deployment_verdicts(with_verdict)
@@ -218,10 +221,12 @@ def resolve_target(
 ) -> Deployment:
     """Return the environment's deployment that `text` (an ID, reference, version, commit or digest) identifies.
 
-    Without `text`, return the latest eligible deployment from before the issue and the live release, or the live one
-    while an upgrade is stuck. Automatic rollbacks pass `allow_unverified=False`. A roll-forward has no default. Inside
-    a transaction, pass `query_host=False` so that the hosting provider is not called. Raises InvalidInputError if there
-    is no match or several.
+    Without `text`, return the default target: the latest eligible deployment that is older than both the live release
+    and `before`, the start of the issue. While an upgrade is stuck, the live release qualifies too. A roll-forward has
+    no default. Automatic rollbacks pass `allow_unverified=False`.
+
+    Inside a transaction, pass `query_host=False` so that the hosting provider is not called. Raises InvalidInputError
+    if there is no match or several.
     """
     if text and text.strip():
         return get_by_identifier(environment, text.strip(), query_host=query_host)
@@ -239,9 +244,13 @@ def resolve_target(
 
 
 def _select_most_likely(targets: Iterable[Target]) -> Target | None:
-    """Return the target that a user would expect: the default, else the latest with any evidence, else the latest."""
-    inactive = [target for target in targets if not (target.is_live or target.is_stuck)]
-    relevant = [target for target in inactive if target.verdict or not target.is_newer]
+    """Return the target that a user would most likely expect, to explain why it cannot be used.
+
+    That is the default target, else the latest that is known to be good or bad, else the latest.
+    """
+    not_running = [target for target in targets if not (target.is_live or target.is_stuck)]
+    # A release newer than the live one matters only if it has a verdict: it was rolled back or marked bad.
+    relevant = [target for target in not_running if target.verdict or not target.is_newer]
     if default := select_default(relevant):
         return default
     for target in relevant:
@@ -287,6 +296,7 @@ def check_availability(deployment: Deployment, host_report: HostReport | None) -
         if hosted.ready:
             return HostAvailability(True, f"Available on {host_report.host}{expiry_note}.")
         return HostAvailability(False, f"{host_report.host} reports that this deployment is not ready.")
+    # The provider's list may be truncated, so absence proves something only if the list reaches back far enough.
     if host_report.is_complete_since(deployment.deployed_at):
         return HostAvailability(False, f"{host_report.host} no longer lists this deployment as ready.")
     return HostAvailability(None, f"Older than the deployments listed by {host_report.host}.")
@@ -300,6 +310,7 @@ def _get_availability(deployment: Deployment, host_report: HostReport | None) ->
     image_report = deployment.image_report
     hosted = host_report.find(deployment)
     if image_report is None and hosted and hosted.images:
+        # The host lists images that have not been stored yet, so no registry has confirmed them.
         image_report = ImageReport(ImageState.PENDING)
     return apply_image_report(Availability(usable, reason, host_report.fetched_at), image_report)
 
@@ -307,6 +318,7 @@ def _get_availability(deployment: Deployment, host_report: HostReport | None) ->
 def _build_target(
     deployment: Deployment, environment: Environment, live: Deployment | None, context: FitnessContext
 ) -> Target:
+    """Assess the deployment as a rollback target. `context.before` is the start of the issue."""
     hosted = context.host.find(deployment) if context.host else None
     is_live = deployment.pk == environment.live_id
     return Target(
@@ -318,8 +330,10 @@ def _build_target(
         availability=_get_availability(deployment, context.host),
         page=hosted.page if hosted else "",
         is_stuck=deployment == environment.stuck_release,
+        # While an upgrade is stuck, the old release is still live, and rolling back to it undoes the upgrade.
         undoes_rollout=is_live and suspected_rollout(environment, context.before) is not None,
         verdict=context.verdict,
+        # It runs the same code as the release that it would replace.
         is_configuration_only=deployment.has_same_release(live)
         or deployment.has_same_release(environment.stuck_upgrade),
         is_newer=live is not None and deployment.deployed_at > live.deployed_at,

@@ -193,11 +193,12 @@ def _build_status() -> Case:
     has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
     return Case(
         When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),
-        When(build_has_verdict_filter(), then=_build_verdict_status()),
+        When(build_has_verdict_filter(), then=_build_verdict_status()),  # rolled back or marked bad
         When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
         When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
         When(is_verified, then=Value(TargetStatus.VERIFIED.value)),
         When(good=True, then=Value(TargetStatus.MARKED_GOOD.value)),
+        # It was never verified, but was live for a whole verification window without an incident.
         When(Exists(_filter_clean_periods()), then=Value(TargetStatus.UNVERIFIED.value)),
         default=Value(TargetStatus.NO_EVIDENCE.value),
     )
@@ -225,13 +226,14 @@ def _match_same_release() -> Q:
 def _select_cause_time() -> Subquery:
     """Select when the outer deployment's release was last named as an incident's cause, here or in production.
 
-    If the cause was rolled back to the same code, its configuration was at fault and not the release. Nested scalar
-    subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
+    Nested scalar subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
     """
     is_in_production = ~non_production_filter("environment__")
     is_here_or_in_production = Q(environment=OuterRef("environment")) | is_in_production
+    # If a deployment was rolled back to the same code, its configuration was at fault and not the release.
     same_code_target = Deployment.objects.filter(pk=OuterRef("rolled_back_to"), release=OuterRef("release"))
-    blames_code = Q(rolled_back_by="") | ~Q(Exists(same_code_target))
+    was_not_rolled_back = Q(rolled_back_by="")
+    blames_code = was_not_rolled_back | ~Q(Exists(same_code_target))
     suspects = Deployment.objects.filter(_match_same_release(), is_here_or_in_production, blames_code)
 
     causes = _incident_source.get().get_causes().filter(suspect=OuterRef("pk"))
@@ -266,10 +268,10 @@ def _select_latest_event_time(kind: EventKind) -> Subquery:
 
 
 def _filter_clean_periods() -> QuerySet[LivePeriod]:
-    """Return the outer deployment's live periods that lasted a whole verification window without an incident.
+    """Return a subquery of the outer deployment's live periods that include an incident-free verification window.
 
-    An incident disqualifies a period if it began in the period's first window. One that began before the period does
-    so unless a whole window remained after its impact ended, so a fix that is deployed during an incident can qualify.
+    Two kinds of incident disqualify a period: one that began during its first window, and an earlier one whose impact
+    lasted into its last window. So a fix that is deployed during an incident qualifies one window after recovery.
     """
     minutes = F("environment__verification_minutes")
     window = models.ExpressionWrapper(minutes * timedelta(minutes=1), models.DurationField())
@@ -278,9 +280,9 @@ def _filter_clean_periods() -> QuerySet[LivePeriod]:
     )
 
     began_in_period = Q(impact_start__gte=OuterRef("started_at"))
-    reaches_last_window = Q(impact_end__isnull=True) | Q(impact_end__gt=OuterRef("last_window_start"))
+    lasted_into_last_window = Q(impact_end__isnull=True) | Q(impact_end__gt=OuterRef("last_window_start"))
     began_by_first_window_end = Q(impact_start__lt=OuterRef("first_window_end"))
-    disqualifies = began_by_first_window_end & (began_in_period | reaches_last_window)
+    disqualifies = began_by_first_window_end & (began_in_period | lasted_into_last_window)
     for impacts in _incident_source.get().list_impacts():
         disqualifying_impacts = impacts.filter(disqualifies, environment=OuterRef("environment"))
         periods = periods.filter(~Exists(disqualifying_impacts))

@@ -53,7 +53,8 @@ def run_fitness_tests(deployment: Deployment, context: FitnessContext) -> tuple[
 
 
 def _check_known_good(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
-    if verdict := context.verdict:
+    """Test whether the deployment is known to be good."""
+    if verdict := context.verdict:  # its release was rolled back or marked bad
         suffix = " and not marked as known good since" if verdict.kind == ROLLED_BACK else ""
         description = capfirst(verdict.describe(deployment.environment_id))
         return FitnessOutcome(False, f"{description}{suffix}.")
@@ -74,16 +75,17 @@ def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> Fi
 
 def _check_served_production(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
     """Test whether the deployment has served traffic before. The result is None if that is unknown."""
-    hosted = context.host.find(deployment) if context.host else None
-    if context.host and context.host.rejects_as_target(deployment.reference):
-        return FitnessOutcome(False, f"{context.host.host} does not offer this deployment as a rollback target.")
+    report = context.host  # the hosting provider's list of deployments; `report.host` is the provider's name
+    hosted = report.find(deployment) if report else None
+    if report and report.rejects_as_target(deployment.reference):
+        return FitnessOutcome(False, f"{report.host} does not offer this deployment as a rollback target.")
     if deployment.served_at:
         return FitnessOutcome(True, "Previously live in this environment.")
-    if hosted is None or context.host is None or hosted.served_production is None:
+    if report is None or hosted is None or hosted.served_production is None:
         return FitnessOutcome(None, "Never observed live in this environment.")
     if hosted.served_production:
-        return FitnessOutcome(True, f"Has served live traffic, according to {context.host.host}.")
-    return FitnessOutcome(False, f"Has never served live traffic, according to {context.host.host}.")
+        return FitnessOutcome(True, f"Has served live traffic, according to {report.host}.")
+    return FitnessOutcome(False, f"Has never served live traffic, according to {report.host}.")
 
 
 def _check_preview_reviewed(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:

@@ -91,7 +91,8 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
     """
     lists_images = any(hosted.images for hosted in host_report.deployments.values())
     has_no_images_at_host = not host_report.problem and not lists_images
-    # Docker Compose lists only the images that it would have to pull, so stored ones may still have to be cleared.
+    # Continue if any images are stored, since they may have to be cleared: Docker Compose stops listing an image once
+    # it no longer needs to pull it.
     if has_no_images_at_host and not environment.deployments.exclude(images=[]).exists():
         return
 
@@ -100,9 +101,9 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
     store_images([live, *targets] if live else targets, host_report)
     lookup = ImageLookup(environment, refresh=refresh)
     if live:
-        _check_deployment(live, live, lookup, MIN_INTERVAL)
+        _check_deployment(live, live=live, lookup=lookup, max_age=MIN_INTERVAL)
     for target in targets:
-        _check_deployment(target, live, lookup, MIN_INTERVAL)
+        _check_deployment(target, live=live, lookup=lookup, max_age=MIN_INTERVAL)
         if not target.has_missing_image:
             return
 
@@ -120,9 +121,9 @@ def get_due_deployments() -> QuerySet[Deployment]:
 
 
 def check_due_images() -> int:
-    """Check a batch of due deployments, and return in how many environments. Concurrent workers share the work.
+    """Check the images of a batch of due deployments, and return the number of environments processed.
 
-    Those that became due last go first, so that a new release overtakes a backlog.
+    Concurrent workers share the work. The most recently due go first, so that a new release overtakes a backlog.
     """
     due = get_due_deployments().order_by("-next_image_check_at", "-deployed_at")
     batch_ids = list(due.values_list("pk", flat=True)[:MAX_DEPLOYMENTS_PER_PASS])
@@ -188,6 +189,7 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
     if not deployment.images:
         return
     now = lookup.started_at
+    # A release that was just replaced is the likeliest rollback target, so it has its own check interval.
     was_just_replaced = deployment.live_periods.filter(ended_at__gt=now - REPLACED_PERIOD).exists()
     interval = REPLACED_INTERVAL if was_just_replaced else ROUTINE_INTERVAL
     max_result_age = min(max_age, interval)
@@ -198,23 +200,26 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
     report = worst_result.report
     checked_at = report.checked_at or now
     deployment.stored_image_report = report.to_json()
+    # A missing image rules the deployment out only for a limited time, unless a later check confirms it.
     deployment.image_missing_until = checked_at + MAX_MISSING_AGE if report.state == ImageState.MISSING else None
 
+    # Likely targets are checked again as soon as a result expires, and older deployments less often.
     is_high_priority = deployment == live or was_just_replaced or _is_recent(deployment)
     if is_high_priority:
         earliest_expiry = min(result.expires_at for result in results)
-        expires_at = min(checked_at + interval, earliest_expiry)
+        next_check_at = min(checked_at + interval, earliest_expiry)
     elif report.state == ImageState.PRESENT:
-        expires_at = checked_at + OLDER_PRESENT_INTERVAL
+        next_check_at = checked_at + OLDER_PRESENT_INTERVAL
     else:
-        expires_at = checked_at + OLDER_PROBLEM_INTERVAL
-    _save_image_results(deployment, expires_at=expires_at, now=now)
+        next_check_at = checked_at + OLDER_PROBLEM_INTERVAL
+    _save_image_results(deployment, expires_at=next_check_at, now=now)
 
 
 def _save_image_results(deployment: Deployment, *, expires_at: datetime, now: datetime) -> None:
-    """Save the results and schedule the next check, unless the deployment is unusable or no longer probed."""
-    is_unlisted = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
-    is_monitored = deployment.usable is not False and not is_unlisted
+    """Save the deployment's image results, and schedule the next check if it is still a possible rollback target."""
+    # `checked_at` stops advancing once a deployment is too old to be checked at the hosting provider.
+    is_no_longer_probed = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
+    is_monitored = deployment.usable is not False and not is_no_longer_probed
     deployment.next_image_check_at = max(expires_at, now + MIN_INTERVAL) if is_monitored else None
     # The row may have been merged, or its images replaced, in the meantime.
     unchanged = Deployment.objects.filter(pk=deployment.pk, images=deployment.images)
@@ -242,14 +247,17 @@ def _check_image(
     if state == ImageState.MISSING and _is_running(image, deployment, live):
         state = ImageState.MISSING_BUT_RUNNING
     elif state == ImageState.PRESENT and result.has_moved_from(deployment.image_digest):
-        state = ImageState.TAG_MOVED
+        state = ImageState.TAG_MOVED  # the tag now points to another image than the one that was deployed
     connection_id = str(result.connection_id or "")
     report = ImageReport(state, reference.name, reference.registry, result.detail, connection_id, result.checked_at)
     return ImageResult(report, result.expires_at)
 
 
 def _get_pulled_name(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> str:
-    """Return the name that the host pulls: the tag for the live release, and any pinned digest for a rollback."""
+    """Return the image name that the host would pull to run the deployment.
+
+    Some hosts (`pins_digest`) roll back to the recorded digest instead of the tag. The live release uses the tag.
+    """
     if deployment == live or not image.pins_digest:
         return image.name
     name_has_digest = "@" in image.name
@@ -259,12 +267,13 @@ def _get_pulled_name(image: ContainerImage, deployment: Deployment, live: Deploy
 
 
 def _is_running(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> bool:
-    """Return True if the host runs the image now, and so needs no pull to keep or start it."""
+    """Return True if the live release runs this image, so that the host can use it without the registry."""
     if live is None:
         return False
     if deployment == live:
         return True
     live_names = {live_image.name for live_image in _list_images(live)}
+    # `may_be_cached` means that the host can start the image from its local copy.
     return image.may_be_cached and _get_pulled_name(image, deployment, live) in live_names
 
 

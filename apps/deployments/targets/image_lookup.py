@@ -96,7 +96,7 @@ class ImageLookup:
         matches: list[Connection | None] = []
         for connection in self._connections:
             provider_class = type(get_provider(connection.provider))
-            access = ConnectionConfig(connection.base_url, connection.settings, {})
+            access = ConnectionConfig(connection.base_url, connection.settings, {})  # no credentials are needed here
             if supports_image_checks(provider_class) and _get_capability(connection).covers_registry(access, registry):
                 matches.append(connection)
         return matches
@@ -139,28 +139,29 @@ class ImageLookup:
             return get_denial(connection.runner, self.environment.to_ref())
         if connection:
             return ""
+        # Without a connection, the registry would be queried anonymously.
         if settings.PUBLIC_REGISTRY_CHECKS or is_loopback_registry(registry):
             return ""
         return "This portal checks only registries that have a connection."
 
     def _is_reusable(self, result: RegistryImage, max_age: timedelta) -> bool:
-        """Return True if a stored result is fresh enough. With `refresh`, it must come from the current pass."""
+        """Return True if a stored result is fresh enough. With `refresh`, it must be no older than this lookup."""
         if not result.state:  # never looked up
             return False
         if self.refresh:
             return result.checked_at >= self.started_at
-        age = abs(self.started_at - result.checked_at)
+        age = abs(self.started_at - result.checked_at)  # the result may be dated after this lookup started
         return result.expires_at > self.started_at and age < max_age
 
     def _find_recent_failure(self, result: RegistryImage) -> RegistryImage | None:
-        """Return a lookup of any image in the same registry after which the portal is still backing off."""
+        """Return a failed lookup in the same registry whose backoff has not ended yet, or None."""
         failures = RegistryImage.objects.filter(
             organisation_id=result.organisation_id,
             connection=result.connection_id,
             registry=result.registry,
             retry_at__gt=self.started_at,
         )
-        if self.refresh:  # retry after errors from earlier passes, but still honour rate limits
+        if self.refresh:  # a forced refresh ignores errors from before it started, but still honours rate limits
             failures = failures.exclude(state=ImageState.ERROR, checked_at__lt=self.started_at)
         return failures.first()
 
@@ -221,6 +222,7 @@ def _set_failure(result: RegistryImage, error: ProviderError) -> None:
 def _set_manifest(result: RegistryImage, manifest: Manifest) -> None:
     """Set the current manifest, and add the previous one's digests to a history of limited length."""
     if result.digest:
+        # `children` are the per-platform digests of a multi-platform image.
         history = [*result.former_digests, result.digest, *result.children]
         result.former_digests = history[-MAX_FORMER_DIGESTS:]
     result.digest = manifest.digest

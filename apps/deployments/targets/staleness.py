@@ -21,7 +21,7 @@ def annotate_releases_behind(deployments: QuerySet[Deployment]) -> QuerySet[Depl
 
 
 def count_releases_behind(deployment: Deployment) -> int:
-    """Return how many releases a rollback to it reverts. One query, unless loaded with `annotate_releases_behind`."""
+    """Return how many releases a rollback to the deployment reverts. One query, unless it is already annotated."""
     if hasattr(deployment, "releases_behind"):
         return int(deployment.releases_behind)
     annotated = annotate_releases_behind(Deployment.objects.only("pk")).get(pk=deployment.pk)
@@ -29,7 +29,7 @@ def count_releases_behind(deployment: Deployment) -> int:
 
 
 def describe_staleness(deployment: Deployment) -> str:
-    """Return the warning, or "" for a recent target. One query, unless loaded with `annotate_releases_behind`."""
+    """Return a warning if the target is old or many releases behind, or else "". One query, unless it is annotated."""
     releases_behind = count_releases_behind(deployment)
     age = timezone.now() - deployment.deployed_at
     facts = []

@@ -51,13 +51,17 @@ def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
         return GoLive(min(deployment.deployed_at, deployment.already_live_at), label)
     if deployment.went_live_at and deployment.went_live_at <= started_at + START_TIME_TOLERANCE:
         return GoLive(deployment.went_live_at, LIVE)
-    if deployment.served_at:  # if it went live again later, use its first time
+    if deployment.served_at:  # its first go-live; `went_live_at` is the latest, which may be after the issue
         return GoLive(deployment.served_at, LIVE)
     return GoLive(deployment.deployed_at, DEPLOYED)
 
 
 def _build_live_at(started_at: datetime, cutoff: datetime) -> Case:
-    """Return an expression for when a deployment went live, for an issue that began at `started_at`."""
+    """Return an expression for when a deployment went live, as it bears on an issue that began at `started_at`.
+
+    `cutoff` is the latest go-live that could have caused the issue. `served_at` is a deployment's first go-live,
+    `went_live_at` its latest, and `already_live_at` the time at which it was first seen, if it was live by then.
+    """
     return Case(
         # It was already live when first observed and has no earlier date, so assume that it preceded the issue.
         When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at))),
@@ -75,7 +79,8 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     cutoff = started_at + START_TIME_TOLERANCE
     deployments = environment.deployments.exclude(confirmed=False).annotate(live_at=_build_live_at(started_at, cutoff))
     if environment.live_source == SOURCE_HOST:
-        deployments = deployments.exclude(served_at=None)  # a build that never served broke nothing
+        # The hosting provider reports what goes live, so a build without `served_at` never served and broke nothing.
+        deployments = deployments.exclude(served_at=None)
     fetch_limit = MAX_SUSPECTS * 2  # allows for releases on both sides of the start time
     newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[:fetch_limit])
 
