@@ -27,8 +27,9 @@ MAX_REGISTRATION_LEAD = timedelta(hours=1)  # a pipeline may register a deployme
 
 
 def sync_identities(environment: Environment, report: HostReport) -> None:
-    """Bind deployments to the provider's immutable IDs, and update references that were reused or renumbered.
+    """Store the provider's immutable ID on each deployment, and correct references that are out of date.
 
+    A reference, such as a revision number, can be reused or changed by the provider; an immutable ID cannot.
     The caller holds the environment's row lock.
     """
     by_reference = {reference: hosted for reference, hosted in report.deployments.items() if hosted.immutable_id}
@@ -58,19 +59,20 @@ def sync_identities(environment: Environment, report: HostReport) -> None:
 
 
 def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deployment | None:
-    """Return the deployment with this immutable ID and digest, preferring the live one, then the latest.
+    """Return the stored deployment with the same immutable ID and image digest as the provider's entry, or None.
 
-    A deployment without a digest matches any, and records it. Returns None if the revision is new or runs a new digest.
+    Prefers the live deployment, then the latest. If none has that digest, falls back to one whose digest is unknown
+    and tries to fill it in.
     """
     matches = list(environment.deployments.filter(immutable_id=hosted.immutable_id).order_by("-deployed_at", "-pk"))
     matches.sort(key=lambda deployment: deployment.pk != environment.live_id)  # the live deployment first
     if not hosted.image_digest:
         return matches[0] if matches else None
-    has_exact_match = any(deployment.image_digest == hosted.image_digest for deployment in matches)
     for deployment in matches:
         if deployment.image_digest == hosted.image_digest:
             return deployment
-        if not deployment.image_digest and not has_exact_match:
+    for deployment in matches:
+        if not deployment.image_digest:
             _record_digest(deployment, hosted.image_digest)
             return deployment
     return None
@@ -90,9 +92,10 @@ class IdentityFields(TypedDict, total=False):
 def get_identity_fields(
     environment: Environment, hosted: HostedDeployment, version: str, observed_at: datetime
 ) -> IdentityFields:
-    """Return the identifying fields for a new deployment of the provider's entry.
+    """Return the identifying model fields for storing the provider's entry `hosted` as a new deployment.
 
-    If the same revision ran another image before, the fields include a distinct reference and version.
+    If its reference is already in use, the same revision ran a different image before, because its image tag has moved.
+    The new deployment then gets an unused reference, and a version with the digest appended.
     """
     fields: IdentityFields = {"immutable_id": hosted.immutable_id, "image_digest": hosted.image_digest}
     existing = environment.deployments.filter(reference__in=hosted.references)
@@ -102,7 +105,7 @@ def get_identity_fields(
 
     _, _, digest_hex = hosted.image_digest.rpartition(":")
     short_digest = digest_hex[:SUFFIX_LENGTH]
-    # A restart gives the revision a new number, which is the reference that a pipeline would register.
+    # A restart adds a new revision number. Prefer that, because it is the reference that CI would register.
     free_references = [reference for reference in hosted.references if reference not in used_references]
     if free_references:
         new_reference = free_references[-1]
@@ -111,17 +114,17 @@ def get_identity_fields(
     return fields | {
         "reference": new_reference,
         "version": _add_suffix(version, f" ({short_digest})", max_length=100),
-        "commit": "",  # parsed from the tag, which has moved
+        "commit": "",  # the provider's commit comes from the image tag, which now points to another image
         "deployed_at": observed_at,
     }
 
 
 def free_reference_if_gone(environment: Environment, reference: str) -> None:
-    """Before a registration, take `reference` from a deployment that the provider no longer retains.
+    """Make `reference` available to a new deployment if the hosting provider no longer has the one that uses it.
 
     The caller holds the environment's row lock.
     """
-    retained_ids = environment.host_report.get("identities")
+    retained_ids = environment.host_report.get("identities")  # keyed by the immutable IDs that the provider still has
     if not retained_ids:
         return
     # A deployment without an immutable ID cannot be shown to be gone, so it keeps its reference.
@@ -141,14 +144,17 @@ def has_unique_suffix(deployment: Deployment) -> bool:
 
 
 def _can_adopt(deployment: Deployment, hosted: HostedDeployment) -> bool:
-    """Return True if a deployment without an immutable ID is the entry that the provider lists under its reference."""
+    """Return True if a stored deployment without an immutable ID is the same as `hosted`, which has its reference.
+
+    Providers can reuse references, such as revision numbers, so sharing one is not proof.
+    """
     if hosted.history_started_at and deployment.created_at < hosted.history_started_at:
-        # The row predates the workload, so it matches only if a pipeline registered the same code just beforehand.
+        # The row predates the provider's current numbering, so it matches only if CI registered this code just before.
         is_recent = hosted.history_started_at - deployment.created_at < MAX_REGISTRATION_LEAD
         has_same_commit = bool(hosted.commit) and deployment.commit.startswith(hosted.commit)
         has_same_code = has_same_commit or is_same_version(deployment.version, hosted.version)
         return is_recent and has_same_code and not deployment.discovered
-    # A discovered deployment got its version from the provider. A pipeline may use any name.
+    # Compare versions only for a deployment discovered by polling the provider, because CI may use any version name.
     has_provider_version = deployment.discovered and deployment.version != deployment.reference
     if has_provider_version and hosted.version:
         # Ignore suffixes such as " (revision 3)".
@@ -159,7 +165,10 @@ def _can_adopt(deployment: Deployment, hosted: HostedDeployment) -> bool:
 
 
 def _record_digest(deployment: Deployment, digest: str) -> None:
-    """Store the digest, unless a later deployment has it: this deployment's tag may have moved to that image."""
+    """Store the image digest, unless a later deployment already has it.
+
+    In that case the image tag may have moved, so the digest may not be the one that this deployment ran.
+    """
     later = Deployment.objects.filter(environment_id=deployment.environment_id, deployed_at__gt=deployment.deployed_at)
     if not later.filter(image_digest=digest).exists():
         deployment.image_digest = digest
@@ -173,6 +182,7 @@ def _free_reference(deployment: Deployment) -> None:
 
 
 def _set_reference(deployment: Deployment, reference: str) -> None:
+    """Change the deployment's provider reference, and discard the availability check made under the old one."""
     details = {"previous": deployment.reference, "reference": reference}
     deployment.reference = reference
     deployment.usable = None

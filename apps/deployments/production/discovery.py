@@ -21,9 +21,10 @@ ORDER_STEP = timedelta(milliseconds=1)
 def get_or_create_release(
     environment: Environment, reference: str, hosted: HostedDeployment | None, observed_at: datetime
 ) -> Deployment:
-    """Return the deployment with this identity, or else this reference. An unknown one is created as discovered.
+    """Return the stored deployment for an observed release, creating one if CI has not registered it.
 
-    If `hosted` has an immutable ID, call `sync_identities` first.
+    `hosted` is the hosting provider's entry for it, if any. If that has an immutable ID, the lookup uses the ID instead
+    of `reference`, and `sync_identities` must be called first.
     """
     if hosted and hosted.immutable_id:
         existing = deployment_identity.find_deployment(environment, hosted)
@@ -56,7 +57,7 @@ def get_or_create_release(
         summary=subject_line[:300],
         provider_url=sanitise_url(hosted.page) if hosted else "",
         discovered=True,
-        confirmed=True if has_provider else None,
+        confirmed=True if has_provider else None,  # None: there is no provider to confirm that it exists
         **fields,
     )
     link_deployment(deployment)
@@ -64,9 +65,9 @@ def get_or_create_release(
 
 
 def get_or_create_listed(environment: Environment, hosted: HostedDeployment, report: HostReport) -> Deployment:
-    """Like `get_or_create_release`, for a deployment that need not be live. The caller holds the row lock.
+    """Get or create the deployment for an entry in the provider's list. The caller holds the environment's lock.
 
-    If the provider gives no time, the deployment is dated just before the live one, in the provider's order.
+    An undated entry that is listed as older than the live one is backdated, so that sorting by time keeps that order.
     """
     deployment = get_or_create_release(environment, hosted.reference, hosted, report.fetched_at)
     live = environment.live

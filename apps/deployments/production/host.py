@@ -66,16 +66,16 @@ class HostReport:
         return None
 
     def rejects_as_target(self, reference: str) -> bool:
-        """Return True if the provider does not offer this deployment as a rollback target.
+        """Return True if the provider explicitly rules out this deployment as a rollback target.
 
-        The live deployment is never offered, so it is not reported as rejected.
+        The live deployment is exempt, because providers never offer it. `is_candidate=None` means unknown.
         """
         hosted = self.deployments.get(reference)
         is_live = self.live is not None and self.live.reference == reference
         return hosted is not None and hosted.is_candidate is False and not is_live
 
     def is_complete_since(self, timestamp: datetime) -> bool:
-        """Return True if a deployment created at `timestamp` would have to be in the list."""
+        """Return True if the provider's deployment list is complete, or reaches back at least to `timestamp`."""
         if self.is_complete:
             return True
         return any(entry.created_at <= timestamp for entry in self.deployments.values() if entry.created_at)
@@ -160,7 +160,8 @@ def _get_or_start_fetch(
         future: Future[HostReport] = Future()
         thread_args = (cache_key, provider_slug, access, future)
         threading.Thread(target=_run_fetch, args=thread_args, daemon=True, name="ask host").start()
-        _in_flight[cache_key] = future  # after the start: if that fails, nothing would ever resolve the future
+        # Register it only after `start()` succeeds, or later callers would wait on a future that never resolves.
+        _in_flight[cache_key] = future
     return future
 
 

@@ -93,7 +93,8 @@ def _save_finished(
 ) -> dict[UUID | None, PendingPoll]:
     """Save the reports that have arrived, and return the polls that are still in flight.
 
-    A report that names an unregistered release is replaced by a full one, which has its commit, author and time.
+    A routine poll omits deployment details. If it names an unknown release, a full report is requested instead, to get
+    that release's commit, author and time.
     """
     pending = {connection_id: poll for connection_id, poll in polls.items() if not poll.future.done()}
     unchanged: dict[UUID, HostReport] = {}
@@ -126,7 +127,7 @@ def _save_finished(
 
 
 def _has_unknown_release(environment: Environment, report: HostReport) -> bool:
-    """Return True if the report names a release that has no confirmed deployment, and lists no details for it."""
+    """Return True if the report names a release whose details are in neither the report nor a confirmed deployment."""
     if report.live is None or report.live.deployments:
         return False
     references = {get_served_reference(report.live), report.live.moving_to, get_pending_pin_reference(report)}

@@ -61,10 +61,11 @@ def is_ahead_of(deployment: Deployment, other: Deployment) -> bool:
 
 
 def find_restored_deployment(deployment: Deployment, live: Deployment) -> Deployment | None:
-    """Return the earlier deployment that `deployment` restores by replacing `live`, or None if it restores none."""
+    """If replacing `live` with `deployment` is a rollback, return the earlier deployment being restored, else None."""
     served_earlier = deployment.served_at is not None and deployment.deployed_at < live.deployed_at
     if served_earlier and has_same_artefact(deployment, live):
         return deployment  # the build is the same, so only the earlier configuration is restored
+    # A deployment that has never served may be a redeployment or rebuild of one that has.
     original = deployment if deployment.served_at else find_original(deployment)
     return original if original and is_ahead_of(live, original) else None
 
@@ -86,7 +87,10 @@ def find_original(deployment: Deployment) -> Deployment | None:
 
 
 def list_reverted_deployments(replaced: Deployment, target: Deployment) -> list[Deployment]:
-    """Return the deployments that served on the way from `target` to `replaced`, latest first, without either."""
+    """Return the deployments that served after `target` and before `replaced`, latest first.
+
+    Redeployments of the target's build are left out, because rolling back to `target` does not revert them.
+    """
     target_introduced_at = get_introduced_at(target)
     predecessors = _map_predecessors(_list_activations(target, since=target_introduced_at))
     reverted: list[Deployment] = []
@@ -105,9 +109,9 @@ def _filter_served(deployment: Deployment) -> QuerySet[Deployment]:
 
 
 def _list_activations(target: Deployment, *, since: datetime) -> list[Activation]:
-    """Return the environment's activations since this time, oldest first.
+    """Return each occasion after `since` on which a deployment went live in the target's environment, oldest first.
 
-    They include deployments that served between two polls, according to the hosting provider.
+    Includes deployments that served only between two polls, which have `served_at` but no live period.
     """
     environment = target.environment
     periods = environment.live_periods.filter(started_at__gte=since).select_related("deployment")
@@ -119,7 +123,10 @@ def _list_activations(target: Deployment, *, since: datetime) -> list[Activation
 
 
 def _map_predecessors(activations: list[Activation]) -> dict[Deployment, Deployment | None]:
-    """Map each deployment to the one it first replaced. A redeployment follows its original instead."""
+    """Map each deployment to the one that was live before its first activation.
+
+    A redeployment of an earlier build maps to the most recent deployment of that build instead.
+    """
     predecessors: dict[Deployment, Deployment | None] = {}
     previous = None
     for activation in activations:

@@ -70,20 +70,22 @@ def record_went_live(
         )
     previous = environment.live
     now = timezone.now()
-    verifies = rollback is None or not rollback.is_unattended_drill  # a drill must not change a release's verdict
+    should_verify = rollback is None or not rollback.is_unattended_drill  # a drill must not reset verification results
 
     if rollback:
-        replaced = rollback.previous or previous
+        replaced = rollback.previous or previous  # prefer the release that the rollback was planned against
         if not pinned:  # a roll-forward or an undone rollback
             _clear_rolled_back_marks(deployment, rollback)
         elif replaced and replaced != deployment:
             _mark_replaced_releases(rollback, replaced=replaced, last_live=previous, target=deployment)
+        # If the rollback cancelled an unfinished rollout (`desired`), `deployment` never stopped serving.
+        # Still record a switch, from the cancelled release.
         undid_incomplete_rollout = replaced is not None and replaced.pk == environment.desired_id
         if previous == deployment and undid_incomplete_rollout:
-            previous = replaced  # the target served throughout, so report the rollout as what it replaced
+            previous = replaced
 
     if previous != deployment or rollback is None:
-        set_live(environment, deployment, since=now, source=SOURCE_RUN, verifies=verifies)
+        set_live(environment, deployment, since=now, source=SOURCE_RUN, verifies=should_verify)
     if previous != deployment:
         record_event(
             events.WENT_LIVE,
@@ -102,9 +104,10 @@ def record_went_live(
 def _mark_replaced_releases(
     rollback: Run, *, replaced: Deployment, last_live: Deployment | None, target: Deployment
 ) -> None:
-    """Mark `replaced` as rolled back, and `last_live` too if it is another release that is later than the target.
+    """Mark the releases that a rollback to `target` replaced as rolled back.
 
-    The two differ if a release went live after planning, or served during a stuck rollout.
+    `replaced` is the release that the rollback was planned against, and `last_live` the one that was actually serving.
+    They differ if a release went live after planning, or if the rollout of `replaced` was stuck.
     """
     mark_rolled_back_by_run(replaced, target, rollback)
     if last_live is None or last_live == replaced:
@@ -138,16 +141,23 @@ def get_active_pin(environment: Environment) -> Pin | None:
 
 
 def get_held_deployment(environment: Environment, pin: Pin) -> Deployment:
-    """Return what the hosting provider keeps live: the pin's deployment, or a release that has bypassed the hold."""
-    has_changed_since = environment.live_since is not None and environment.live_since > pin.since
-    is_switch_pending = environment.desired_id == pin.deployment_id
-    if has_changed_since and not is_switch_pending and environment.live:
+    """Return the deployment that the hosting provider keeps live while it blocks new releases.
+
+    That is the pinned deployment, unless another has gone live since and the provider is not switching back.
+    """
+    went_live_after_pin = environment.live_since is not None and environment.live_since > pin.since
+    is_switching_to_pinned = environment.desired_id == pin.deployment_id
+    if went_live_after_pin and not is_switching_to_pinned and environment.live:
         return environment.live
     return pin.deployment
 
 
 def should_assume_live(environment: Environment, deployed_at: datetime) -> bool:
-    """Return True if a registered deployment counts as live without observation: not if pinned or older."""
+    """Return True if a deployment that CI reports can be assumed live before it has been observed.
+
+    It cannot if a rollback has pinned the environment, or if it predates the live release. A very recent deployment
+    always counts as the latest, because the CI clock may lag.
+    """
     if get_active_pin(environment):
         return False
     live = environment.live
@@ -174,11 +184,11 @@ def set_live(
 ) -> None:
     """Set the live release and its source. The caller must lock the environment and write the audit event.
 
-    - `was_already_live`: the release went live before it was observed at `since`, so use its deployment time instead.
-    - `keeps_mark`: keep the deployment's rolled-back mark, which putting it live again otherwise overrides.
-    - `verifies`: queue a newly live deployment for verification.
+    - `was_already_live`: `since` is only when the release was first observed, so backdate it to the deployment time.
+    - `keeps_mark`: leave the deployment marked as rolled back. By default, going live clears that mark.
+    - `verifies`: queue a newly live deployment for health verification.
 
-    Any remaining rolled-back marks on the same code are cleared only if its redeployment was approved.
+    Other deployments of the same release stay marked as rolled back, unless redeploying the release was approved.
     """
     deployment.already_live_at = since if was_already_live else None
     if was_already_live:
@@ -188,7 +198,7 @@ def set_live(
     environment.live_since = since
     environment.live_source = source
     environment.live_seen_at = timezone.now()
-    environment.desired = None  # the provider reports a rollout again if it is still in progress
+    environment.desired = None  # clear the pending rollout; the next poll restores it if it is still in progress
     environment.stuck_reason = ""
     environment.save(update_fields=["live", "live_since", "live_source", "live_seen_at", "desired", "stuck_reason"])
     is_newly_live = _start_live_period(environment, deployment, since)
@@ -213,19 +223,21 @@ def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: 
     """Like `mark_rolled_back`, for a rollback that the portal ran. An unattended drill marks nothing."""
     if rollback.is_unattended_drill:
         return
-    is_drill = hasattr(rollback.incident, "drill")  # a reverse relation from a higher app
+    is_drill = hasattr(rollback.incident, "drill")  # uses the reverse relation, because this app cannot import drills
     mark_rolled_back(previous, target, by=format_run_label(rollback), for_incident=not is_drill)
 
 
 def mark_rolled_back(
     previous: Deployment, target: Deployment, *, by: str, for_incident: bool = False, restored: Deployment | None = None
 ) -> None:
-    """Mark the replaced deployment, and those that served between the target and it, as rolled back by `by`.
+    """Mark `previous`, and every deployment that served between `target` and it, as rolled back.
 
-    If the target is a rebuild, `restored` is the deployment that last served its commit.
+    `by` is a display label for the cause. If `target` is a rebuild of older code, pass the deployment that last served
+    that code as `restored`, and the range starts there.
     """
     reverted = [previous, *live_history.list_reverted_deployments(previous, restored or target)]
     reverted_ids = [deployment.pk for deployment in reverted if deployment != target]
+    # Skip deployments that are already marked, and those that the hosting provider does not list (`confirmed=False`).
     rolled_back = Deployment.objects.filter(pk__in=reverted_ids, rolled_back_by="").exclude(confirmed=False)
     local_now = timezone.now().astimezone(ZoneInfo(target.organisation.time_zone))
     rolled_back.update(
@@ -233,7 +245,7 @@ def mark_rolled_back(
         rolled_back_at=local_now,
         rolled_back_to=target,
         rolled_back_for_incident=for_incident,
-        exempt_builds=[],
+        exempt_builds=[],  # no other build of the same commit is exempt from the new mark
     )
 
 
@@ -267,9 +279,9 @@ def _start_live_period(environment: Environment, deployment: Deployment, since: 
 
 
 def request_verification(deployment: Deployment) -> None:
-    """Queue a live deployment for observation. The caller holds the environment's lock.
+    """Queue a live deployment for health verification. The caller holds the environment's lock.
 
-    A verified deployment keeps its verdict, unless it was last replaced by a rollback for an incident.
+    An already verified deployment is queued again only if it was rolled back because of an incident.
     """
     unverified = Deployment.objects.filter(pk=deployment.pk).exclude(
         verification_state=VerificationState.VERIFIED, rolled_back_for_incident=False
@@ -281,16 +293,17 @@ def request_verification(deployment: Deployment) -> None:
 
 
 def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
-    """Clear the marks of a run that was undone, or those of the release that an approved run rolled forward to."""
+    """Unmark the deployments that this run marked as rolled back and, after a roll-forward, the release in `live`."""
     live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback)).update(rolled_back_by="")
-    if rollback.target_id == live.pk:
+    is_roll_forward = rollback.target_id == live.pk  # otherwise the run was undone
+    if is_roll_forward:
         clear_verdicts(live, _list_own_rollbacks(live))
 
 
 def _list_own_rollbacks(deployment: Deployment) -> list[Verdict]:
-    """Return the rollbacks in the deployment's environment that apply to its release.
+    """Return the "rolled back" verdicts on the deployment's release that come from its own environment.
 
-    Marks in other environments are never cleared from here: their own approvers decide on them.
+    Callers clear these verdicts, so other environments' are excluded: only their own approvers may clear those.
     """
     if not deployment.environment.deployments.exclude(rolled_back_by="").exists():
         return []
@@ -305,7 +318,10 @@ def _list_own_rollbacks(deployment: Deployment) -> list[Verdict]:
 def _set_pin(
     environment: Environment, deployment: Deployment | None, *, by: Person | System, now: datetime, rollback: Run | None
 ) -> None:
-    """Replace the active pin with one on `deployment`, or lift it if that is None. Idempotent for the same run."""
+    """Pin the environment to `deployment`, which blocks other releases, or unpin it if `deployment` is None.
+
+    Does nothing if the same rollback has already pinned that deployment.
+    """
     pin = get_active_pin(environment)
     if pin and deployment and rollback:
         is_already_pinned = pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk

@@ -51,15 +51,15 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
         SOURCE_RUN: "the last rollback",
         SOURCE_REGISTRATION: "the deployment registration",
     }
-    shares = host_report.get("shares") or {}
-    percent = shares.get(live.reference) if live else None
+    traffic_by_release = host_report.get("shares") or {}
+    traffic_percent = traffic_by_release.get(live.reference) if live else None
 
     max_age = MAX_CURRENT_AGE
     if environment.live_source == SOURCE_HOST:
         max_age += get_poll_delay(host_report)
     seen_at = environment.live_seen_at
     is_current = False
-    if seen_at and environment.live_source != SOURCE_REGISTRATION:  # a registration is not an observation
+    if seen_at and environment.live_source != SOURCE_REGISTRATION:  # CI registering a release does not prove it is live
         is_current = is_recent(seen_at, now, max_age)
     is_polled = bool(host_report) or environment.live_source == SOURCE_PUBLIC_URL
     return LiveStatus(
@@ -69,7 +69,7 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
         seen_at=seen_at,
         is_current=is_current,
         is_stale=is_polled and not is_current,
-        percent=percent if percent != 100 else None,
+        percent=traffic_percent if traffic_percent != 100 else None,  # set only for a partial rollout
         warnings=tuple(_list_warnings(environment, host_name, now)),
         problem=environment.live_problem,
     )
@@ -82,12 +82,12 @@ def _list_warnings(environment: Environment, host_name: str, now: datetime) -> l
     if host_report.get("problem"):
         warnings.append(f"Could not query {host_name}: {host_report['problem']}")
     elif host_report and not host_report.get("live"):
-        addresses = host_report.get("addresses") or {}
-        shares = host_report.get("shares") or {}
-        if len(set(addresses.values())) > 1:
+        release_by_domain = host_report.get("addresses") or {}
+        traffic_by_release = host_report.get("shares") or {}
+        if len(set(release_by_domain.values())) > 1:
             warnings.append(f"{host_name} reports different releases on different domains.")
-        elif len(shares) > 1:
-            warnings.append(f"{host_name} splits traffic between {len(shares)} releases.")
+        elif len(traffic_by_release) > 1:
+            warnings.append(f"{host_name} splits traffic between {len(traffic_by_release)} releases.")
         else:
             warnings.append(f"{host_name} did not report a live release.")
 

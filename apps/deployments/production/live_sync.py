@@ -68,7 +68,8 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     """
     locked_env = lock_environment(environment)
     predates_last_change = locked_env.live_seen_at is not None and report.requested_at < locked_env.live_seen_at
-    # Clock skew can date the last change in the future. If the caller's copy has that change, the report is newer.
+    # A future `live_seen_at`, caused by clock skew, makes every report look outdated. Accept the report if that value
+    # is unchanged since the caller loaded `environment`, which was before the report was requested.
     is_clock_skew = _is_seen_in_future(locked_env) and locked_env.live_seen_at == environment.live_seen_at
     if predates_last_change and not is_clock_skew:
         return locked_env
@@ -94,7 +95,8 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
     if report.problem and environment.host_report:
         environment.host_report = {**environment.host_report, "problem": report.problem[:500]}
     else:
-        # Update the manual promotion setting ("by_hand") only while no rollback has pinned the environment.
+        # "by_hand" is whether releases are promoted manually. A rollback's pin hides the provider's normal setting, so
+        # keep the stored value while pinned, or if the provider did not report it.
         manual_promotion = None
         if report.live and get_active_pin(environment) is None:
             manual_promotion = report.live.by_hand
@@ -105,7 +107,10 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
 
 
 def _read_rollout(environment: Environment, report: HostReport, live: LiveRelease) -> Rollout:
-    """Return the deployment that counts as live according to the report, and the one that is being rolled out."""
+    """Work out from the provider's report which deployment is serving and which is being rolled out (`desired`).
+
+    `serving` is None if the report does not establish what is live.
+    """
 
     def resolve(reference: str) -> Deployment:
         return get_or_create_release(environment, reference, report.deployments.get(reference), report.fetched_at)
@@ -121,11 +126,14 @@ def _read_rollout(environment: Environment, report: HostReport, live: LiveReleas
         return Rollout(serving=resolve(live.reference), desired=desired, stuck_reason=live.stuck_reason)
 
     if live.problem and environment.live and release != environment.live:
-        # An unhealthy new release is not live while a run is still switching to it, or if nothing confirms the switch.
+        # The provider reports a new but unhealthy release. Do not count it as live while a rollback run is still
+        # switching to it, whether as its target or to undo the rollback.
         cause = find_cause(environment, release)
         is_switch_pending = cause.is_target and not cause.is_switch_done
         if cause.is_in_progress and (is_switch_pending or cause.is_undo):
             return Rollout(serving=None, desired=release)
+
+        # If the provider's switch did not finish, the old release may still be serving, so require other evidence.
         is_confirmed_by_url = matches_version(release, environment.url_report.get("version", ""))
         is_confirmed_by_run = cause.is_target and cause.is_switch_done
         is_confirmed_elsewhere = is_confirmed_by_run or is_confirmed_by_url
@@ -137,21 +145,25 @@ def _read_rollout(environment: Environment, report: HostReport, live: LiveReleas
 def _apply_serving_release(
     environment: Environment, rollout: Rollout, report: HostReport, *, had_problem: bool
 ) -> Environment:
-    """Record the release that the host serves, and return the updated environment."""
+    """Record the release that the hosting provider reports as serving, and return the updated environment.
+
+    `had_problem` is whether the provider's previous report showed a fault in the live release.
+    """
     release = rollout.serving
     assert release is not None
     if release == environment.live:
         environment.live = release  # use the fresh instance, whose reference or digest may have just changed
         if rollout.desired is None:
+            # No rollout is in progress and the live release is unchanged, so any earlier rollout was abandoned.
             environment = record_undone_rollout(environment, release, report.host)
 
     hosted_previous = report.find(environment.live) if environment.live else None
     has_problem = "live_problem" in environment.host_report
     sighting = Sighting(
-        release,
-        SOURCE_HOST,
-        report.host,
-        report.fetched_at,
+        deployment=release,
+        source=SOURCE_HOST,
+        source_name=report.host,
+        observed_at=report.fetched_at,
         requested_at=report.requested_at,
         desired=rollout.desired,
         is_pinned=report.pinned is not None,
@@ -163,7 +175,10 @@ def _apply_serving_release(
 
 
 def _sync_pin(environment: Environment, report: HostReport) -> None:
-    """Sync the pin. While a rollback at the host is incomplete, the pin is on the rollback's target."""
+    """Update the environment's pin, which blocks other releases after a rollback, from the provider's report.
+
+    While the provider is still switching traffic, pin the rollback's target instead of the live release.
+    """
     if reference := get_pending_pin_reference(report):
         target = get_or_create_release(environment, reference, report.deployments.get(reference), report.fetched_at)
         run = find_cause(environment, target).rollback
@@ -176,7 +191,7 @@ def _sync_pin(environment: Environment, report: HostReport) -> None:
 
 
 def _is_being_replaced(environment: Environment) -> bool:
-    """Return True if a run is switching away from the live release. It may block releases before it switches."""
+    """Return True if a rollback run is still switching from the live release to another one."""
     if environment.live is None:
         return False
     cause = find_cause(environment, environment.live)
@@ -200,7 +215,10 @@ def _discover_blocked_releases(environment: Environment, report: HostReport) -> 
 def _save_rollout(
     environment: Environment, desired: Deployment | None, stuck_reason: str, was_stuck: Deployment | None
 ) -> None:
-    """Store the rollout in progress, and add a timeline event when it becomes stuck. The caller holds the row lock."""
+    """Store the rollout in progress, and add a timeline event when it becomes stuck. The caller holds the row lock.
+
+    `desired` is the deployment being rolled out, and `was_stuck` the one that was already known to be stuck, if any.
+    """
     stuck_reason = stuck_reason[:500] if desired else ""
     if environment.desired != desired or environment.stuck_reason != stuck_reason:
         environment.desired = desired
@@ -221,17 +239,18 @@ def _is_seen_in_future(environment: Environment) -> bool:
 def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     """Return True if the report equals the stored one and the live release has not changed since.
 
-    `environment.open_pins` must be prefetched. Always returns False while a pin is open, so that every report is
-    processed in full.
+    Always returns False while the environment is pinned after a rollback, so that every report is processed in full.
+    `environment.open_pins` must be prefetched.
     """
     stored_report = environment.host_report
     if report.problem or report.live is None or not report.live.reference:
         return False
     if report.pinned or environment.open_pins:
         return False
-    has_unreported_rollout = environment.desired_id is not None and not report.live.moving_to
-    if has_unreported_rollout:
+    has_stale_rollout = environment.desired_id is not None and not report.live.moving_to  # stored, but not reported
+    if has_stale_rollout:
         return False
+    # A live release from another source, or with a clock-skewed timestamp, must be confirmed in full.
     if environment.live_source != SOURCE_HOST or _is_seen_in_future(environment):
         return False
 
@@ -270,7 +289,10 @@ def refresh_host_timestamps(reports: Mapping[UUID, HostReport]) -> None:
 
 
 def apply_url_reports(reports: Sequence[VersionReport], *, lease: timedelta = NO_LEASE) -> None:
-    """Store the versions reported by public URLs. Unchanged reports are written in a single statement."""
+    """Store the versions reported by public URLs. Unchanged reports are written in a single statement.
+
+    `lease` is how long the caller's claim delays the retry of an environment that fails.
+    """
     unchanged: list[VersionReport] = []
 
     def apply_if_changed(report: VersionReport) -> None:
@@ -354,7 +376,10 @@ def _store_url_report(environment: Environment, version: str, observed_at: datet
         matches = list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
     if len(matches) > 1:
         return
-    release = matches[0] if matches else get_or_create_release(locked_env, version, None, observed_at)
+    if matches:
+        release = matches[0]
+    else:
+        release = get_or_create_release(locked_env, reference=version, hosted=None, observed_at=observed_at)
     apply_sighting(locked_env, Sighting(release, SOURCE_PUBLIC_URL, "the public URL", observed_at))
 
 
@@ -388,7 +413,7 @@ def has_fresh_host_report(environment: Environment) -> bool:
 def get_poll_delay(host_report: Mapping[str, Any]) -> timedelta:
     """Return how much later than usual the next report is due, because of the provider's rate limit.
 
-    It is zero after a poll that failed or confirmed no release, so that the earlier confirmation ages as usual.
+    It is zero if the last poll failed or found no live release, so that old data is not treated as fresh for longer.
     """
     if host_report.get("problem") or not host_report.get("live"):
         return timedelta()
@@ -405,15 +430,15 @@ def serialize_host_report(report: HostReport) -> dict[str, object]:
         "live": live.reference,
         "source": live.source,
         "pinned": report.pinned.reference if report.pinned else "",
-        "addresses": dict(live.addresses),
-        "shares": dict(live.shares),
-        "moving_to": live.moving_to,
+        "addresses": dict(live.addresses),  # the deployment on each domain
+        "shares": dict(live.shares),  # each deployment's percentage of traffic
+        "moving_to": live.moving_to,  # the target of an unfinished rollout
         "stuck_reason": live.stuck_reason,
         "problem": report.problem[:500],
     }
     optional = {
         "gitops_suspended": bool(report.pinned and report.pinned.suspends_gitops),
-        # An unconfirmed switch is shown as a stuck rollout, and is no fault once something else has confirmed it.
+        # If the problem is only an unfinished traffic switch, omit it: that is reported as a stuck rollout instead.
         "live_problem": "" if live.is_unconfirmed else live.problem[:500],
         "min_poll_seconds": report.min_poll_seconds,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},

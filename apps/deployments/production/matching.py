@@ -63,7 +63,10 @@ class Identity:
         return has_both_commits and not self.shares_commit(other)
 
     def has_other_version(self, other: Identity) -> bool:
-        """Return True if versions of one scheme differ. `v1.4.0` is not comparable with `latest` or Heroku's `v42`."""
+        """Return True if the versions differ and follow the same naming scheme, as `v1.4.0` and `v1.5.0` do.
+
+        Versions with different schemes, such as `v1.4.0` and `latest`, may name the same release.
+        """
         if self.shares_version(other):
             return False
         return _get_version_scheme(self.base_version) == _get_version_scheme(other.base_version)
@@ -93,14 +96,14 @@ class Candidate:
         return self.deployment is not None and (bool(self.deployment.rolled_back_by) or self.deployment.good is False)
 
     def get_gap(self, timestamp: datetime) -> timedelta:
-        """Return how far `timestamp` is from its creation or from the end of its rollout, whichever is nearer."""
+        """Return the distance from `timestamp` to when this candidate was deployed or went live, whichever is less."""
         served_at = self.deployment.served_at if self.deployment else None
         gaps = [abs(time - timestamp) for time in (self.deployed_at, served_at) if time]
         return min(gaps, default=timedelta.max)
 
 
 def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
-    """Return the candidate that shares a reference, digest, commit or version with the claim, without contradiction.
+    """Match a deployment that CI reported (`claim`) to a candidate by reference, digest, commit or version.
 
     Among rebuilds of the same code, the one nearest in time wins.
     """
@@ -122,17 +125,18 @@ def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequenc
 
 
 def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
-    """Return the provider's newest deployment if it is unregistered, near in time and does not contradict the claim.
+    """Match a deployment that CI reported (`claim`) to the provider's newest one, if their times are close.
 
-    Timing is the only way to match a registration such as `v1.4.0` to an image that is just tagged `latest`.
+    Timing is the only way to match `v1.4.0` to an image that is just tagged `latest`. Returns None if CI has already
+    registered the newest deployment, or if its details contradict the claim.
     """
     dated = [candidate for candidate in candidates if candidate.hosted and candidate.deployed_at]
     latest = max(dated, key=lambda candidate: candidate.deployed_at or claimed_at, default=None)
     if latest is None or latest.is_registered:
         return None
-    if latest.is_marked:  # timing alone must not attach a rolled-back or known-bad verdict to the claim
+    if latest.is_marked:  # rolled back or known bad; timing is too weak a reason to apply that to the claim
         return None
-    if _has_provider_reference(claim, candidates):
+    if _has_provider_reference(claim, candidates):  # the claim names a specific deployment, so do not guess
         return None
     if claim.has_other_content(latest.identity) or claim.has_other_version(latest.identity):
         return None
@@ -142,11 +146,12 @@ def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Ca
 def match_rebuild(
     claim: Identity, claimed_at: datetime, earlier: Candidate, candidates: Sequence[Candidate], live_reference: str
 ) -> Candidate | None:
-    """Return the deployment that has just gone live, if the claim describes it rather than repeating `earlier`.
+    """Return the live deployment if what CI reported (`claim`) is a rebuild of `earlier`, otherwise None.
 
-    A pipeline that reruns a commit sends an identical registration, which matches `earlier`. If the rebuilt image has
-    no version or commit label, only timing shows that the registration belongs to it.
+    Rerunning a pipeline for the same commit sends an identical registration, so it appears to match `earlier`. If the
+    rebuilt image has no version or commit label, only timing can match the registration to it.
     """
+    # A rebuild is plausible only if `earlier` was already registered, is not recent, and is not identified exactly.
     if not earlier.is_registered or earlier.get_gap(claimed_at) <= MAX_REGISTRATION_GAP:
         return None
     if claim.shares_digest(earlier.identity) or _is_named_by_reference(claim, earlier):
@@ -158,26 +163,29 @@ def match_rebuild(
 
 
 def _is_named_by_reference(claim: Identity, candidate: Candidate) -> bool:
-    """Return True if the claim has the candidate's reference or alias, and its other details do not rule it out."""
+    """Return True if the deployment that CI reported (`claim`) names the candidate and does not contradict it."""
     identity = candidate.identity
-    is_canonical = claim.reference == identity.reference
+    has_same_reference = claim.reference == identity.reference
+    # `has_own_reference` is False if the reference only repeats the version or commit, which is weaker evidence.
     is_alias = claim.has_own_reference and claim.reference in candidate.aliases
-    if not (is_canonical or is_alias):
+    if not (has_same_reference or is_alias):
         return False
     if not candidate.is_registered:
         # Tolerate one difference, because CI may report a merge commit or use other version names.
         differs_in_both = claim.has_other_content(identity) and claim.has_other_version(identity)
         return not differs_in_both
-    if is_canonical and claim.has_own_reference:
+    # CI has registered the candidate before, so the versions must agree. A weaker match also compares digest or commit.
+    if has_same_reference and claim.has_own_reference:
         return is_same_version(claim.version, identity.version)
     return claim.is_repeat_of(identity)
 
 
 def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
-    """Return True if the claim shares a digest, commit, version or alias with the candidate, without contradiction."""
+    """Return True if what CI reported (`claim`) matches the candidate's digest, commit, version or alias."""
     identity = candidate.identity
-    if claim.has_other_content(identity):
+    if claim.has_other_content(identity):  # the digests or commits differ
         return False
+    # If CI has already registered the candidate, only a repeat of that registration can match it.
     if candidate.is_registered and not claim.is_repeat_of(identity):
         return False
     if claim.shares_digest(identity) or claim.shares_commit(identity):
@@ -188,14 +196,14 @@ def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
 
 
 def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) -> bool:
-    """Return True if the claim's reference looks like an ID that the hosting provider assigned."""
-    if not claim.has_own_reference:
+    """Return True if the reference that CI reported in `claim` resembles the hosting provider's own deployment IDs."""
+    if not claim.has_own_reference:  # it is empty, or only repeats the version or commit
         return False
     references: list[str] = []
     for candidate in candidates:
         if candidate.hosted:
             references.extend(candidate.hosted.references)
-    if not references:
+    if not references:  # the provider currently lists none of the candidates, so compare with the stored references
         references = [candidate.identity.reference for candidate in candidates]
 
     if claim.reference.isdecimal():
@@ -207,7 +215,7 @@ def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) ->
 
 
 def _get_id_format(reference: str) -> str:
-    """Return what IDs of one kind have in common: a prefix such as `dpl_`, or the layout of a UUID or a hash."""
+    """Reduce an ID to a comparable format: `dpl_8xK2` gives `dpl_`, and a UUID or hash has its hex digits zeroed."""
     layout = HEX_DIGIT_RE.sub("0", reference)
     is_hexadecimal = all(char in "0-" for char in layout)
     if is_hexadecimal and len(reference) >= MIN_OPAQUE_ID_LENGTH:

@@ -12,20 +12,21 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 
 def get_pending_pin_reference(report: HostReport) -> str:
-    """Return the reference of the pinned release if the host has not switched all traffic to it, else ""."""
+    """Return the reference of the provider's rollback target while traffic is still switching to it, otherwise ""."""
     live = report.live
     pinned = report.pinned
     if live is None or pinned is None or pinned.reference == live.reference:
         return ""
-    serves_some_urls = not live.reference and pinned.reference in live.addresses.values()
+    # `live.reference` is empty if the domains in `live.addresses` serve different releases.
+    serves_some_domains = not live.reference and pinned.reference in live.addresses.values()
     is_rolling_out = pinned.reference == live.moving_to
-    return pinned.reference if serves_some_urls or is_rolling_out else ""
+    return pinned.reference if serves_some_domains or is_rolling_out else ""
 
 
 def sync_pin(environment: Environment, deployment: Deployment | None, report: HostReport) -> None:
-    """Create, update or lift the pin, including after a rollback or roll-forward at the hosting provider.
+    """Make the environment's pin, which blocks other releases after a rollback, match the provider's report.
 
-    `deployment` is what the provider keeps live if it blocks new releases. The caller holds the environment's row lock.
+    `deployment` is the release to pin if the provider is blocking new ones. The caller holds the environment's lock.
     """
     pin = get_active_pin(environment)
     is_blocking = report.pinned is not None
@@ -34,7 +35,9 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             pin.deployment = deployment
             pin.save(update_fields=["deployment"])
         if _has_bypassed_block(pin, deployment, report):
-            return  # a new pin would void the existing pin's approvals, and present the later release as a rollback
+            # A later release went live despite the block. Keep the pin: replacing it would void its approvals and
+            # make that release look like a rollback.
+            return
 
     if pin:
         if pin.deployment == deployment:
@@ -52,7 +55,7 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             organisation_id=environment.organisation_id,
             environment=environment,
             deployment=deployment,
-            holds=True,
+            holds=True,  # the provider itself is blocking new releases
             since=report.pinned.since or report.fetched_at,
         )
         _record_pin_event(environment, pin)
@@ -65,7 +68,7 @@ def _update_provider_block(environment: Environment, pin: Pin, *, is_blocking: b
         return
     pin.holds = is_blocking
     pin.save(update_fields=["holds"])
-    if is_blocking or was_blocking:
+    if is_blocking or was_blocking:  # a change from unknown to not blocking needs no event
         _record_pin_event(environment, pin)
 
 
@@ -76,9 +79,10 @@ def _is_redeployment_of_pinned(pin: Pin, deployment: Deployment) -> bool:
 
 
 def _has_bypassed_block(pin: Pin, deployment: Deployment, report: HostReport) -> bool:
-    """Return True if a later release went live although the provider still reports the block of this pin."""
+    """Return True if `deployment` is newer than the pinned release and went live despite the provider's block."""
     if report.pinned is None or deployment == pin.deployment:
         return False
+    # A block that began after the pin belongs to a separate rollback.
     is_new_block = report.pinned.since is not None and report.pinned.since > pin.since
     return not is_new_block and live_history.is_ahead_of(deployment, pin.deployment)
 

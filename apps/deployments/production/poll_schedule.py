@@ -34,7 +34,10 @@ def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
 
 @transaction.atomic
 def _claim_ids(due_field: str, interval: timedelta) -> list[UUID]:
-    """Claim due rows, locking them only briefly because rollbacks and approvals need them too."""
+    """Claim a batch of due environments by moving their `due_field` timestamp forward, and return their IDs.
+
+    The rows are locked only for this short transaction, because rollbacks and approvals lock them too.
+    """
     now = database_now()
     due = get_due(due_field, now).order_by(F(due_field).asc(nulls_first=True))
     unlocked = due.select_for_update(of=("self",), skip_locked=True, no_key=True)
