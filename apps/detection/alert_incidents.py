@@ -42,7 +42,10 @@ class Activation:
 
 
 def activate(connection: Connection, activations: Sequence[Activation], now: datetime) -> None:
-    """Apply the alerts, with one timeline entry and one page per environment. The caller saves the alerts."""
+    """Attach firing alerts to incidents, with one timeline entry and on-call page per environment.
+
+    An activation is an alert together with the rule that it matched. The caller saves the alerts.
+    """
     groups: dict[tuple[Environment, Incident | None], list[Activation]] = defaultdict(list)
     for activation in activations:
         # An escalation stays with the incident that already tracks its alert.
@@ -88,7 +91,7 @@ def _activate_group(
     group: Sequence[Activation],
     now: datetime,
 ) -> None:
-    """Attach the alerts to an open, reopened or new incident, and schedule their page.
+    """Attach the alerts to an open, reopened or new incident, and schedule paging on-call about them.
 
     `group` has the most severe alert first. `tracking_incident` is the incident that already has the alerts, if any.
     """
@@ -115,12 +118,14 @@ def _activate_group(
         )
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
+
     is_urgent = not was_open or severity < incident.severity  # P0 is most severe
     incident = detections.escalate(
         incident, description=description, severity=severity, externally_visible=externally_visible
     )
 
-    # Storing a new or more severe detection pages on-call. Otherwise the alerts need their own page.
+    # The detection records what raised the incident. Storing a new or more severe one already pages on-call.
+    # Otherwise the alerts need their own page: immediately if urgent, or else subject to the rate limit.
     has_paged = detections.upsert_detection(incident, description, severity)
     page_time = now if has_paged or is_urgent else _get_page_time(incident, group, now)
     for alert in alerts:
@@ -182,10 +187,10 @@ class _RecentPages:
 
 
 def _get_page_time(incident: Incident, group: Sequence[Activation], now: datetime) -> datetime:
-    """Return when to page for alerts that join an open incident.
+    """Return when to page on-call for alerts that join an open incident. `group` has the most severe alert first.
 
-    A different alert pages at once. More instances of a recently paged alert, a flapping alert and anything over the
-    rate limit share one page at the end of the interval. Pages for less severe alerts do not count.
+    An alert that was not paged recently pages now, unless the rate limit is reached. Otherwise it joins the next
+    scheduled page, or waits one interval after the last. Earlier pages for less severe alerts are ignored.
     """
     worst_rule = group[0].rule
     pages = _load_recent_pages(incident, worst_rule, now)
@@ -199,11 +204,11 @@ def _get_page_time(incident: Incident, group: Sequence[Activation], now: datetim
 
 
 def _load_recent_pages(incident: Incident, rule: AlertRule, now: datetime) -> _RecentPages:
-    """Return the incident's recent and scheduled pages for alerts that are at least as severe as `rule`."""
+    """Return when on-call was or will be paged for the incident's alerts that are at least as severe as `rule`."""
     recent_alerts = Alert.objects.filter(
         Q(paged_at__gt=now - PAGE_INTERVAL) | Q(page_due_at__isnull=False),
         incident=incident,
-        rule__severity__lte=rule.severity,
+        rule__severity__lte=rule.severity,  # P0 is most severe
     )
     fields = ("paged_at", "page_due_at", "labels__alertname", "title", "key", "environment")
     pages = _RecentPages()
@@ -215,7 +220,7 @@ def _load_recent_pages(incident: Incident, rule: AlertRule, now: datetime) -> _R
             sent_at = due_at
         if sent_at:
             pages.sent_times.add(sent_at)
-            if environment_id == rule.environment_id:
+            if environment_id == rule.environment_id:  # the same alert in another environment counts as a new one
                 pages.alert_identifiers.add(str(alert_name or title))
                 pages.alert_identifiers.add(key)
     return pages

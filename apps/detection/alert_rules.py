@@ -121,8 +121,8 @@ def list_rules(connection: Connection) -> list[AlertRule]:
 def match_alert(rules: Iterable[AlertRule], connection_id: UUID, labels: Mapping[str, str]) -> RuleMatch:
     """Return the most specific matching rule: a named source first, then most labels, then highest severity.
 
-    An alert that reports a failure of the monitoring itself matches only rules that name such a failure. A rule of an
-    archived environment is the last resort. If no rule matches, the result says why.
+    An alert about the monitoring itself, such as "no data", matches only rules whose labels ask for such alerts. A rule
+    for an archived environment wins only if no other matches. If no rule matches, the result says why.
     """
     candidates = [rule for rule in rules if rule.connection_id is None or rule.connection_id == connection_id]
     is_monitoring_failure = bool(get_monitoring_failure(labels))
@@ -167,6 +167,7 @@ class RuleRank(NamedTuple):
 
 
 def _rank(rule: AlertRule) -> RuleRank:
+    """Return the sort key for choosing among matching rules. The lowest wins, so False is preferred to True."""
     return RuleRank(
         is_archived=rule.environment.archived_at is not None,
         accepts_any_source=rule.connection_id is None,

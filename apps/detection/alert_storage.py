@@ -96,7 +96,7 @@ def get_expired_without_incident(before: datetime) -> QuerySet[Alert]:
 def get_expired_with_incident(before: datetime) -> QuerySet[Alert]:
     """Return the alerts of incidents that were resolved before the cutoff.
 
-    The subject of a timeline entry is kept, because its environment decides who may see the entry.
+    Alerts that a timeline entry refers to are excluded, because their environment decides who may see the entry.
     """
     entries = Event.objects.filter(
         organisation=OuterRef("organisation"),

@@ -52,8 +52,8 @@ def ingest_alerts(
 ) -> list[Alert]:
     """Store the alerts, apply the organisation's rules, and return one row per key.
 
-    Idempotent. `is_duplicate` marks a delivery that was received before. It still shows that a repeating alert is
-    firing, but never adds a late-alert entry to the timeline.
+    Idempotent. Pass `is_duplicate` if the same delivery was received before. It is still processed, because some
+    sources resend it while the alert fires, but it is never reported on the timeline as a late delivery.
     """
     newest: dict[str, Notification] = {}
     for notification in notifications:
@@ -76,7 +76,7 @@ def get_suppressed_alerts() -> QuerySet[Alert]:
 
 
 def release_suppressed() -> int:
-    """Apply the alerts that still fire after their maintenance ended or was cancelled. Return how many."""
+    """Reprocess the firing alerts whose suppressing maintenance has ended or was cancelled. Return how many."""
     suppressed = get_suppressed_alerts().order_by()
     environment_ids = set(suppressed.values_list("environment", flat=True).distinct())
     ongoing_maintenance = find_maintenance(environment_ids, database_now())
@@ -102,15 +102,18 @@ class _Batch:
     """Collects the changes of one delivery and saves them together. Each alert key may be added once."""
 
     def __init__(self, connection: Connection, rows: dict[str, Alert], *, is_duplicate: bool = False) -> None:
-        self.is_duplicate = is_duplicate
+        """Start a batch for one delivery of notifications. `rows` has the connection's stored alerts by key."""
+        self.is_duplicate = is_duplicate  # the same delivery was received before
         self.connection = connection
         self.rows = rows
         self.now = database_now()
         self.rules = list_rules(connection)
         self.firing: list[Alert] = []  # to be matched against the rules
-        self.restarted_keys: set[str] = set()
-        self.activations: list[Activation] = []
-        # Alerts that share a timeline entry. `ended` is keyed by incident and environment ID; `late` adds the reason.
+        self.restarted_keys: set[str] = set()  # alerts that began again without a resolution in between
+        self.activations: list[Activation] = []  # alerts that will declare, join or escalate an incident
+
+        # Each list below becomes one timeline entry: alerts suppressed by maintenance, resolved, or delivered too late.
+        # `ended` is keyed by (incident, environment ID), and `late` by (incident, environment ID, reason).
         self.suppressed: dict[Environment, list[Alert]] = defaultdict(list)
         self.ended: dict[tuple[Incident, UUID | None], list[Alert]] = defaultdict(list)
         self.late: dict[tuple[Incident, UUID | None, str], list[Alert]] = defaultdict(list)
@@ -156,7 +159,7 @@ class _Batch:
         """
         rule = match.rule if match.outcome == AlertOutcome.INCIDENT else None
         is_tracked = self._is_tracked(row, rule)
-        if rule is None:
+        if rule is None:  # the match does not call for an incident
             if not is_tracked:
                 _set_match(row, match)
             return
@@ -168,13 +171,18 @@ class _Batch:
             row.suppressed_by = maintenance_titles[rule.environment_id]
             return
 
+        # An alert that is already tracked is queued again only if its new rule escalates the incident.
         if not is_tracked or _is_escalation(row.rule, rule):
             is_restart = row.key in self.restarted_keys
             self.activations.append(Activation(row, rule, is_escalation=is_tracked, is_restart=is_restart))
         _set_match(row, match)
 
     def _match_rules(self) -> list[tuple[Alert, RuleMatch]]:
-        """Match the firing alerts, and lock their environments against other signals and archiving."""
+        """Pair each firing alert with its rule match, and lock the matched environments.
+
+        The locks keep out concurrent incident detection and archiving. A match in an archived environment gets the
+        outcome ARCHIVED.
+        """
         matches = [(row, match_alert(self.rules, self.connection.pk, row.labels)) for row in self.firing]
         environments = {match.rule.environment_id: match.rule.environment for _, match in matches if match.rule}
         archived_ids = set()
@@ -190,7 +198,11 @@ class _Batch:
         return matches
 
     def _is_tracked(self, row: Alert, rule: AlertRule | None) -> bool:
-        """Return whether an open incident already covers this firing of the alert."""
+        """Return whether an open incident already covers this firing of the alert.
+
+        `rule` is the rule that matches now, and `row.rule` the one that matched before. An alert that has restarted, or
+        that now belongs to another environment, counts as a new firing.
+        """
         has_open_incident = row.incident is not None and row.incident.resolved_at is None
         if not has_open_incident or row.outcome != AlertOutcome.INCIDENT:
             return False
@@ -216,15 +228,15 @@ class _Batch:
         return row
 
     def _update(self, row: Alert, notification: Notification) -> None:
-        """Apply a repeat of a firing alert, or a change to it."""
+        """Update a firing alert from a further notification, and queue it in `self.firing` for rule matching."""
         row.last_received_at = self.now
         latest_known_time = row.reported_at or row.began_at
-        # A source that repeats an alert sends its start time each time, which does not order its notifications.
+        # With `repeats`, the timestamp is the alert's start time, so the time of sending is unknown.
         sent_at = None if notification.repeats else notification.at
         has_same_time = sent_at is not None and sent_at == latest_known_time
         is_redelivery = self.is_duplicate and has_same_time
         if is_redelivery or _is_older(sent_at, latest_known_time):
-            if row.incident is None:  # it reports nothing new, but the alert may have gained a rule since
+            if row.incident is None:  # nothing new, but a matching rule may have been added since
                 self.firing.append(row)
             return
 
@@ -256,37 +268,40 @@ class _Batch:
 
     def _resolve(self, row: Alert | None, notification: Notification) -> None:
         """End the alert. Its incident stays open until someone resolves it."""
-        reported_at = notification.at
+        resolved_at = notification.at  # by the source's clock; None if it sent no timestamp
         if row is None:
             # The resolution arrived before the firing. Store it, so that the firing is recognised as stale.
             row = self._create(notification)
-            row.ended_at = reported_at or self.now
+            row.ended_at = resolved_at or self.now
             row.changed_at = self.now
             match = match_alert(self.rules, self.connection.pk, row.labels)
             _set_match(row, RuleMatch(AlertOutcome.ALREADY_RESOLVED, match.rule))
             return
+
         row.last_received_at = self.now
-        last_reported_at = row.reported_at or row.ended_at or row.began_at
-        if _is_older(reported_at, last_reported_at):
-            return
+        latest_known_time = row.reported_at or row.ended_at or row.began_at
+        if _is_older(resolved_at, latest_known_time):
+            return  # delivered out of order: a newer notification was already applied
+
         was_firing = row.ended_at is None
         if was_firing and row.incident:
-            self.ended[row.incident, row.environment_id].append(row)
-        if was_firing or _is_older(row.ended_at, reported_at):
-            row.ended_at = reported_at or self.now
+            self.ended[row.incident, row.environment_id].append(row)  # for the incident's timeline
+        has_later_end = _is_older(row.ended_at, resolved_at)
+        if was_firing or has_later_end:
+            row.ended_at = resolved_at or self.now
             row.changed_at = self.now
-        row.reported_at = reported_at or row.reported_at
+        row.reported_at = resolved_at or row.reported_at
 
     def _predates_resolution(self, row: Alert, notification: Notification) -> bool:
-        """Return whether a firing is a delayed delivery for the resolved alert. Without a timestamp, it is not."""
+        """Return whether a firing notification was sent before the alert resolved, and only delivered late."""
         fired_at = notification.at
         resolved_at = row.reported_at or row.ended_at
         if fired_at is None or resolved_at is None:
             return False
         if not notification.repeats:
             return fired_at <= resolved_at
-        # A source that repeats alerts can resume one with its original start time, so an old start time indicates a
-        # delayed delivery only shortly after the resolution.
+        # This source sends the alert's start time instead of a send time, and reuses it if the alert fires again.
+        # So an old timestamp indicates a late delivery only if the resolution was received a short time ago.
         resolution_received_at = row.changed_at or row.last_received_at
         if self.now - resolution_received_at >= MAX_DELIVERY_DELAY:
             return False
@@ -311,10 +326,12 @@ def _is_older(time: datetime | None, other_time: datetime | None) -> bool:
 
 
 def _was_resolved_since(incident: Incident | None, time: datetime | None) -> bool:
+    """Return whether someone resolved the incident at or after `time`."""
     if time is None:
         return False
     if incident is None or incident.resolved_at is None:
         return False
+    # Prefer the time of that action to `resolved_at`, which is when the impact ended and can be backdated.
     return time <= (incident.marked_resolved_at or incident.resolved_at)
 
 

@@ -91,9 +91,9 @@ class AlertClassification(rest_api.Body):
 def list_monitors(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[MonitorResponse]:
     """Each monitor includes its latest readings and any pre-approval, with its approvers and expiry."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    visible_watches = signals_page.get_visible_watches(request.actor)
-    # Paginate the watches unrendered, so that the whole page is summarised in one call.
-    page = rest_api.paginate_list(request, visible_watches, render=lambda watch: watch)
+    monitors = signals_page.get_visible_watches(request.actor)  # the model for a monitor is Watch
+    # Paginate the rows unrendered, so that the whole page is summarised in one call.
+    page = rest_api.paginate_list(request, monitors, render=lambda monitor: monitor)
     summaries = signals_page.summarise_watches(page.items, request.actor)
     return rest_api.Page(items=[MonitorResponse.from_summary(summary) for summary in summaries], next=page.next)
 
@@ -208,7 +208,7 @@ def create_user_report(request: Request, body: NewUserReport) -> Status[UserRepo
         text=body.text,
         critical=body.critical,
         incident=incident,
-        answers=accountable_person_id,
+        answers=accountable_person_id,  # the person who answers for a report made with this token
     )
     return Status(201, UserReportResponse.from_model(report))
 

@@ -115,7 +115,7 @@ class EditServiceForm(ServiceForm):
         field_names = ("name", "slug", "rto_minutes", "audience", "description")
         initial = {name: getattr(service, name) for name in field_names}
         components = service_description.list_components(service)
-        initial["parts"] = components
+        initial["parts"] = components  # "parts" is the form field for components
         initial["dependencies"] = [
             service_description.DependencySpec(
                 dependency.purpose, dependency.name, dependency.internal_service, dependency.status_url
@@ -138,8 +138,8 @@ class EditServiceForm(ServiceForm):
                 services_by_name[name.casefold()] = other_service
 
         values = dict(self.cleaned_data)
-        values["slug"] = values["slug"] or None
-        values["components"] = values.pop("parts")
+        values["slug"] = values["slug"] or None  # None leaves it unchanged
+        values["components"] = values.pop("parts")  # the form field has an older name
         dependency_lines = values.pop("dependencies")
         dependencies = [service_description.parse_dependency(line, services_by_name) for line in dependency_lines]
         return call_with_form_errors(
@@ -179,6 +179,7 @@ class EnvironmentForm(forms.Form):
     def __init__(
         self, organisation: Organisation, data: QueryDict | None = None, initial: dict[str, object] | None = None
     ) -> None:
+        """Add a field for each connection role, such as hosting, that one of the connections can fill."""
         super().__init__(data, initial=initial)
         connections = Connection.objects.active_in(organisation)
         roles_by_connection = {connection.pk: get_provider(connection.provider).roles for connection in connections}
@@ -240,12 +241,14 @@ class EditEnvironmentForm(EnvironmentForm):
     )
 
     def __init__(self, environment: Environment, data: QueryDict | None = None) -> None:
+        # `serving` configures the endpoint that reports which version is live.
         initial = {f"serving_{name}": value for name, value in environment.serving.items()}
         initial |= {f"connections_{binding.role}": binding.connection_id for binding in environment.connections.all()}
         initial["name"] = environment.name
         initial["public_url"] = environment.public_url
         initial["verification_minutes"] = environment.verification_minutes
         initial["requires_rollback_readiness"] = environment.requires_rollback_readiness
+        # An unrecognised kind counts as production, so show it as such.
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
         super().__init__(environment.organisation, data, initial=initial)
 
@@ -254,6 +257,7 @@ class EditEnvironmentForm(EnvironmentForm):
         self._add_requirement_field(environment)
 
     def _add_requirement_field(self, environment: Environment) -> None:
+        """Add a field to choose another environment in which releases must be verified first, if there is one."""
         is_selectable = Q(archived_at=None) | Q(pk=environment.requires_verification_in_id)
         sources = environment.service.environments.filter(is_selectable).exclude(pk=environment.pk).order_by("name")
         if not sources:
@@ -266,12 +270,13 @@ class EditEnvironmentForm(EnvironmentForm):
             initial=environment.requires_verification_in_id,
             help_text="The deploy gate blocks a release until it is verified there. Rollbacks are never blocked.",
         )
-        self.order_fields([*self.base_fields, "requires_verification_in"])
+        self.order_fields([*self.base_fields, "requires_verification_in"])  # before the generated connection fields
 
     def update(self, environment: Environment, by: Person) -> Environment | None:
         """Update the environment, or add the errors to the form and return None."""
+        # An empty field removes the requirement, whereas an omitted one leaves it unchanged.
         has_requirement_field = "requires_verification_in" in self.data
-        source = self.cleaned_data.get("requires_verification_in")
+        verification_environment = self.cleaned_data.get("requires_verification_in")
         return call_with_form_errors(
             self,
             lambda: lifecycle.change_environment(
@@ -283,7 +288,7 @@ class EditEnvironmentForm(EnvironmentForm):
                 serving=self._get_version_endpoint(),
                 connections=self._get_selected_connections(),
                 verification_minutes=self.cleaned_data["verification_minutes"],
-                requires_verification_in=source if has_requirement_field else "unchanged",
+                requires_verification_in=verification_environment if has_requirement_field else "unchanged",
                 requires_rollback_readiness=self.cleaned_data["requires_rollback_readiness"],
             ),
         )

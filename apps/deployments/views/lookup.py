@@ -37,7 +37,10 @@ def redirect_if_renamed(view: Callable[..., HttpResponse]) -> Callable[..., Http
 
 
 def get_service_or_404(request: Request, slug: str) -> Service:
-    """Return the visible service. A view that handles GET needs `redirect_if_renamed`."""
+    """Return the visible service with this current or former slug.
+
+    A GET with a former slug raises RenamedError, which the view's `redirect_if_renamed` turns into a redirect.
+    """
     service: Service = get_object_or_404(Service.objects.visible_to(request.person), slug__or_former=slug)
     if request.method == "GET" and service.slug != slug:
         raise RenamedError({"slug": service.slug})
@@ -45,7 +48,10 @@ def get_service_or_404(request: Request, slug: str) -> Service:
 
 
 def get_environment_or_404(request: Request, slug: str, name: str) -> Environment:
-    """Return the visible environment. A view that handles GET needs `redirect_if_renamed`."""
+    """Return the visible environment, by its current or former service slug and name.
+
+    A GET with a former one raises RenamedError, which the view's `redirect_if_renamed` turns into a redirect.
+    """
     environments = Environment.objects.visible_to(request.person).select_related("service", "live", "organisation")
     environment: Environment = get_object_or_404(environments, service__slug__or_former=slug, name__or_former=name)
     is_renamed = environment.service.slug != slug or environment.name != name

@@ -53,7 +53,7 @@ def redeployment_list(request: Request, slug: str, name: str) -> HttpResponse:
     context = {
         "environment": environment,
         "service": environment.service,
-        "pin": get_active_pin(environment),
+        "pin": get_active_pin(environment),  # after a rollback, it blocks other versions from being deployed
         "redeployments": [
             {"approval_request": approval_request, **content}
             for approval_request, content in redeployment.list_requests(environment)

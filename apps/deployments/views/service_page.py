@@ -78,9 +78,9 @@ def build_environment_panels(
     release_visibility: Visibility = FULL_VISIBILITY,
     internal_visibility: Visibility = NO_VISIBILITY,
 ) -> list[EnvironmentPanel]:
-    """Return a panel for each visible environment, including its releases if those are visible too.
+    """Return a panel for each visible environment, with archived ones last. Calls no provider.
 
-    Uses stored results only and calls no provider.
+    The three visibilities are the scopes in which the viewer may see environments, their releases and internal details.
     """
     queryset = (
         filter_by_visibility(service.environments.select_related("service", "live"), visibility)
@@ -115,9 +115,10 @@ def build_environment_panels(
 def _add_shared_accounts(
     panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze]
 ) -> list[EnvironmentPanel]:
-    """Return the panels with the production environments and freezes that they reach through shared provider accounts.
+    """Return the panels with the effects of sharing a provider account with another environment.
 
-    Runs two queries if any environment is not production, and three if there is also a freeze.
+    `production_links` are connections that can change production. `shared_holds` are connections that another
+    environment's freeze blocks. Runs two queries if any environment is not production, and three with a freeze.
     """
     holds = find_shared_blocks(freezes)
     has_non_production = any(not panel.environment.is_production for panel in panels)
@@ -135,7 +136,10 @@ def _add_shared_accounts(
 def _list_production_links(
     environment: Environment, production_uses: Sequence[AccountUse]
 ) -> list[tuple[Connection, AccountUse]]:
-    """Return the connections through which a non-production environment acts on production."""
+    """Return a non-production environment's connections that share a provider account with production.
+
+    Each is paired with the entry of `production_uses` that says which production environment uses that account.
+    """
     if environment.is_production:
         return []
     bindings = environment.connections.all()
@@ -169,7 +173,12 @@ def _build_panel(
     release_visibility: Visibility,
     internal_visibility: Visibility,
 ) -> EnvironmentPanel:
+    """Build an environment's section of the service page, with its recent deployments as possible rollback targets.
+
+    The visibilities are the scopes in which the viewer may see releases and internal details.
+    """
     targets = list_targets(environment, query_host=False, visibility=release_visibility)
+    deployments = [target.deployment for target in targets]
     return EnvironmentPanel(
         environment=environment,
         pin=environment.open_pins[0] if environment.open_pins else None,
@@ -179,9 +188,7 @@ def _build_panel(
             for target in targets
         ],
         live_status=get_live_status(environment),
-        traffic_slots=get_traffic_slots(
-            environment.live, [target.deployment for target in targets], get_current_host_report(environment)
-        ),
+        traffic_slots=get_traffic_slots(environment.live, deployments, get_current_host_report(environment)),
         reservation=reservation,
         window=window,
     )
@@ -200,9 +207,9 @@ def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze])
 
 
 def get_current_host_report(environment: Environment) -> Mapping[str, Any]:
-    """Return the last host report, or an empty mapping if it failed or predates the last recorded change.
+    """Return the stored result of the last query to the hosting provider, or {} if it failed or is outdated.
 
-    `environment.open_pins` must be prefetched.
+    It is outdated if the live release changed, or a rollback pinned it, since. Prefetch `environment.open_pins`.
     """
     report = environment.host_report
     if not report:

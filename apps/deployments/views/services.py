@@ -103,7 +103,7 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
     visibility = get_visibility(request.person)
     release_visibility = permissions.get_release_visibility(request.person)
     context = {
-        "cursor": get_latest_seq(service.organisation_id),
+        "cursor": get_latest_seq(service.organisation_id),  # the event after which live updates start
         "matrix": build_matrix(service, visibility, release_visibility),
         "service": service,
         "components": service_description.list_components(service),
@@ -146,6 +146,7 @@ def create_environment(request: Request, slug: str) -> HttpResponse:
         environment = form.create(service, request.person)
         if environment:
             runners = list_assigned_runners(environment)
+            # Tell the user which changes to the environment or its runners still need a second person's approval.
             for pending_change in list_pending_changes(environment, *runners):
                 messages.info(request, pending_change.message)
             return redirect("deployments:service", service.slug)
@@ -212,7 +213,7 @@ def release_production_accounts(request: Request, connection_id: UUID) -> HttpRe
     pending_messages = [pending_change.message for pending_change in list_pending_changes(connection)]
     if released:
         messages.success(request, f"“{connection.name}” no longer counts as production.")
-    else:
+    else:  # the change awaits a second approver
         messages.success(request, " ".join(pending_messages))
     return redirect("deployments:services")
 
@@ -250,8 +251,9 @@ def _list_unregistered_releases(environment: Environment) -> list[HostedDeployme
     host_report = fetch_host_report(environment)
     if host_report is None:
         return []
+    # A discovered deployment was found by polling the provider, and no one has registered it yet.
     registered_references = set(environment.deployments.filter(discovered=False).values_list("reference", flat=True))
-    unique_releases = dict.fromkeys(host_report.deployments.values())
+    unique_releases = dict.fromkeys(host_report.deployments.values())  # a release is listed once per reference
     unregistered = [release for release in unique_releases if registered_references.isdisjoint(release.references)]
     return unregistered[:MAX_SUGGESTED_RELEASES]
 
