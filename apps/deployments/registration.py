@@ -69,7 +69,7 @@ class Registration:
 
 
 def poll_and_register(environment: Environment, *, by: Actor, **fields: Any) -> Deployment:
-    """Query the hosting provider, call `register_deployment` and update the live release. Use no transaction."""
+    """Query the hosting provider, register the deployment and update the live release. Call outside a transaction."""
     permissions.may_register(by, environment).raise_if_denied()
     report = fetch_host_report(environment, within_seconds=HOST_TIMEOUT_SECONDS, refresh=True)
     deployment = register_deployment(environment, by=by, report=report, **fields)
@@ -101,11 +101,15 @@ def register_deployment(
     playbook: str = "",
     report: HostReport | None = None,
 ) -> Deployment:
-    """Add a release's version and changes to its deployment, which `matching` finds in `report` or in stored rows.
+    """Record a deployment reported by CI or a user, and return its row.
 
-    A registration that matches nothing gets its own row until the hosting provider lists it. The provider, or else the
-    public URL, determines whether it is live. If neither can, the release counts as live unless a rollback has pinned
-    production or a newer release is live. A replaced release may be registered again when it goes live again.
+    The details are added to a matching deployment from the database or from `report`, the hosting provider's list. If
+    none matches, a new row is created. A replaced release may be registered again when it goes live again.
+
+    The provider, or else the environment's public URL, determines whether it is live. If neither can, it counts as live
+    unless a rollback has pinned production or a newer release is live.
+
+    `reference` is the provider's ID for the deployment. `good` marks it as known good or known bad, unless it is None.
 
     `migrations` is None if they are unknown, and empty if there are none. A repeated registration supplies what the
     first one omitted.
@@ -162,37 +166,45 @@ def _store_registration(
 def _find_deployment(
     environment: Environment, registration: Registration, report: HostReport | None
 ) -> Deployment | None:
-    """Return the row of the deployment that the registration describes, creating it if only the provider has it."""
-    is_superseded = report and environment.live_since and report.requested_at < environment.live_since
-    if report and not is_superseded:
+    """Return the deployment that a registration from CI describes, or None if it is new.
+
+    `report` is the hosting provider's list of deployments. A row is created for a match that exists only in that list.
+    """
+    # First sync the stored rows with the provider, unless the live release changed after the report was requested.
+    is_report_stale = report and environment.live_since and report.requested_at < environment.live_since
+    if report and not is_report_stale:
         confirm_deployments(environment, report)
     elif registration.reference:
-        free_reference_if_gone(environment, registration.reference)
+        free_reference_if_gone(environment, registration.reference)  # a deleted deployment's ID may be reused
 
-    claim = registration.identity
-    candidates = list_candidates(environment, report, claim.reference) if get_hosting_connection(environment) else []
-    match = matching.match_by_evidence(claim, registration.deployed_at, candidates)
+    # Prefer a shared reference, digest, commit or version, then an earlier registration, then closeness in time.
+    identity = registration.identity
+    deployed_at = registration.deployed_at
+    candidates = list_candidates(environment, report, identity.reference) if get_hosting_connection(environment) else []
+    match = matching.match_by_evidence(identity, deployed_at, candidates)
     if match and report and report.live:
+        # A pipeline rerun matches its first deployment, but may describe the rebuild that is rolling out or live.
         live_reference = report.live.moving_to or report.live.reference
-        match = matching.match_rebuild(claim, registration.deployed_at, match, candidates, live_reference) or match
+        match = matching.match_rebuild(identity, deployed_at, match, candidates, live_reference) or match
     if match is None:
-        if earlier := _find_earlier_registration(environment, claim, report):
+        if earlier := _find_earlier_registration(environment, identity, report):
             return earlier
-        match = matching.match_by_time(claim, registration.deployed_at, candidates)
+        match = matching.match_by_time(identity, deployed_at, candidates)
     if match is None:
-        return _find_retried_live_deployment(environment, claim)
+        return _find_retried_live_deployment(environment, identity)
 
     if match.deployment:
         return match.deployment
-    if match.hosted and report:
+    if match.hosted and report:  # listed by the provider, but not stored yet
         return get_or_create_listed(environment, match.hosted, report)
     return None
 
 
 def _find_retried_live_deployment(environment: Environment, claim: Identity) -> Deployment | None:
-    """Return the live deployment if a claim without a reference repeats its registration.
+    """Return the live deployment if the new registration, `claim`, has no provider reference and merely repeats it.
 
-    This recognises a retry under a moving name such as "main", when nothing new has been deployed since.
+    This recognises a CI retry under a name such as "main", when nothing new has been deployed since. A `discovered`
+    deployment was found by polling and never registered, so it cannot be retried.
     """
     live = environment.live
     if live is None or live.discovered or claim.reference:
@@ -203,7 +215,10 @@ def _find_retried_live_deployment(environment: Environment, claim: Identity) -> 
 def _find_earlier_registration(
     environment: Environment, claim: Identity, report: HostReport | None
 ) -> Deployment | None:
-    """Return the row that has the claim's reference or, if it has none, an unconfirmed row of the same release.
+    """Return the stored deployment that a new registration, identified by `claim`, repeats or completes.
+
+    Search by reference (the provider's deployment ID), or by version if the claim has none. `confirmed` means that the
+    hosting provider has listed a deployment, and is None if that is unknown.
 
     Raises ApplicationError if the reference belongs to a confirmed deployment that is already registered.
     """
@@ -216,15 +231,17 @@ def _find_earlier_registration(
         if not deployment.confirmed and claim.is_repeat_of(Identity.from_deployment(deployment)):
             return deployment
 
-    holder = next((deployment for deployment in matches if deployment.reference == claim.reference), None)
-    if holder is None or get_hosting_connection(environment) is None:
-        return holder
-    if not claim.has_own_reference:  # the reference only repeats the version or the commit
+    reference_owner = next((deployment for deployment in matches if deployment.reference == claim.reference), None)
+    if reference_owner is None or get_hosting_connection(environment) is None:
+        return reference_owner
+    if not claim.has_own_reference:  # a copy of the version or commit does not identify one deployment
         return None
-    if holder.confirmed and not holder.discovered:
+    is_registered = not reference_owner.discovered
+    if reference_owner.confirmed and is_registered:
         raise _build_duplicate_error(environment, claim.reference)
-    lacks_provider_evidence = holder.confirmed is None and report is None
-    return holder if lacks_provider_evidence else None
+    # Trust the reference alone only if the provider has said nothing about it.
+    lacks_provider_evidence = reference_owner.confirmed is None and report is None
+    return reference_owner if lacks_provider_evidence else None
 
 
 def _create_pending(environment: Environment, registration: Registration, report: HostReport | None) -> Deployment:
@@ -258,31 +275,32 @@ def _create_pending(environment: Environment, registration: Registration, report
 
 
 def _add_registration(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Add the registration to an existing row. Return False for a retry that adds nothing.
+    """Merge a registration into an existing deployment. Return False for a duplicate that adds nothing.
 
-    If such a retry uses the row's own reference, ApplicationError is raised instead. A retry that uses an alias must
-    not raise, because clients up to 0.5.0 recover from the error by looking for a deployment with their reference.
+    A duplicate with the deployment's primary reference raises ApplicationError instead. One with an alias must not
+    raise: clients up to 0.5.0 handle the error by looking up the reference that they sent, and would not find it.
     """
     deployment.environment = environment
-    is_same_release = deployment.discovered or registration.identity.is_repeat_of(Identity.from_deployment(deployment))
+    is_first_registration = deployment.discovered  # until now, it was known only from polling
+    is_same_release = is_first_registration or registration.identity.is_repeat_of(Identity.from_deployment(deployment))
     if deployment.confirmed and is_same_version(registration.version, deployment.version):
         is_same_release = True  # the provider's commit may differ from the one that CI reports
     updates = _get_updates(deployment, registration) if is_same_release else {}
 
     existing_references = [deployment.reference, *deployment.aliases]
     has_new_reference = bool(registration.reference) and registration.reference not in existing_references
-    adds_details = deployment.discovered or bool(updates) or has_new_reference
+    adds_details = is_first_registration or bool(updates) or has_new_reference
     if not adds_details and not _is_redeployment(environment, deployment, registration):
         if registration.reference == deployment.reference:
             raise _build_duplicate_error(environment, registration.reference)
         return False
 
-    provider_label = deployment.version
+    old_version = deployment.version
     for name, value in updates.items():
         setattr(deployment, name, value)
     deployment.add_alias(registration.reference)
-    if provider_label != deployment.version:
-        deployment.add_alias(provider_label)
+    if old_version != deployment.version:
+        deployment.add_alias(old_version)  # so that the provider's name for it still resolves
     deployment.discovered = False
     deployment.registered_at = timezone.now()
     deployment.save(update_fields=[*updates, "aliases", "discovered", "registered_at"])
@@ -290,17 +308,23 @@ def _add_registration(environment: Environment, deployment: Deployment, registra
 
 
 def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
-    """Return the fields that change. The provider's facts and an earlier registration's values are kept."""
+    """Return the deployment fields that the registration changes.
+
+    A first registration replaces the details that polling found, apart from a known commit or image digest. Later
+    registrations mostly fill in missing values.
+    """
+    is_first_registration = deployment.discovered
     values: dict[str, object] = {}
     for name in DESCRIPTIVE_FIELDS:
         new_value = getattr(registration, name)
-        may_overwrite = deployment.discovered or not getattr(deployment, name)
+        may_overwrite = is_first_registration or not getattr(deployment, name)
         if new_value and may_overwrite:
             values[name] = new_value
 
-    if deployment.discovered:
+    if is_first_registration:
         values["version"] = registration.version
-    if deployment.discovered and not deployment.confirmed:  # only the public URL has seen it, so the time is a guess
+    if is_first_registration and not deployment.confirmed:
+        # It was detected at the public URL and never listed by the provider, so the stored time is only a guess.
         values["deployed_at"] = registration.deployed_at
     if registration.commit.startswith(deployment.commit):  # a missing or abbreviated commit
         values["commit"] = registration.commit
@@ -331,8 +355,8 @@ def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[Stored
 
 
 def _is_amendment(deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration adds a verdict or migrations to an earlier one."""
-    if deployment.discovered:
+    """Return True if the registration adds a good or bad status, or migrations, to an earlier registration."""
+    if deployment.discovered:  # found by polling, so there is no earlier registration
         return False
     return any(name in AMENDABLE_FIELDS for name in _get_updates(deployment, registration))
 
@@ -368,7 +392,7 @@ def _update_live_release(
     if environment.live_id == deployment.pk:
         return " (now live)"
     if has_fresh_host_report(environment):
-        return ""
+        return ""  # the provider's last poll decides what is live
 
     deployed_at = registration.deployed_at
     if deployment.served_at and deployed_at <= deployment.deployed_at:
@@ -376,29 +400,30 @@ def _update_live_release(
     if not should_assume_live(environment, deployed_at):
         return format_not_live_reason(environment)
 
-    # The rolled-back mark stays if an incident caused it, or if the registration is an amendment or sets `good`.
+    # Going live again normally clears a deployment's rolled-back mark. Keep it if the rollback was for an incident, or
+    # if the registration may only be supplying details: amending an earlier one, or declaring the release good.
     is_mark_protected = deployment.rolled_back_for_incident or is_amendment or bool(registration.good)
     keeps_mark = bool(deployment.rolled_back_by) and is_mark_protected
-    may_change_marks = not keeps_mark and not is_amendment
-    if may_change_marks and _can_imply_rollback(environment, deployment, registration):
+    may_infer_rollback = not keeps_mark and not is_amendment
+    if may_infer_rollback and _can_imply_rollback(environment, deployment, registration):
+        # If this restores an older release, mark the replaced one as rolled back.
         apply_registered_change(environment, deployment)
     set_live(environment, deployment, since=deployed_at, source=SOURCE_REGISTRATION, keeps_mark=keeps_mark)
     return " (now live)"
 
 
 def _can_imply_rollback(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration is reliable enough to infer a rollback from it.
-
-    Imported history is not, nor is a deployment that the provider has yet to list, or a moving name such as "main".
-    """
+    """Return True if the registration is reliable enough to infer a rollback from it."""
     if environment.live is None or registration.deployed_at < environment.live.created_at:
-        return False
+        return False  # nothing is live, or the registration only backfills history
     if get_hosting_connection(environment) and not deployment.confirmed:
-        return False
-    claim = registration.identity
-    has_fixed_name = parse_name(claim.version).has_fixed_label or claim.has_own_reference
-    is_identified = bool(has_fixed_name or claim.commit_hash or claim.image_digest)
-    return is_identified and claim.is_repeat_of(Identity.from_deployment(deployment))
+        return False  # the hosting provider has not listed the deployment yet
+
+    # A name such as "main" or "latest" can mean any release, so something more specific is required.
+    identity = registration.identity
+    has_fixed_name = parse_name(identity.version).has_fixed_label or identity.has_own_reference
+    is_identified = bool(has_fixed_name or identity.commit_hash or identity.image_digest)
+    return is_identified and identity.is_repeat_of(Identity.from_deployment(deployment))
 
 
 def _build_duplicate_error(environment: Environment, reference: str) -> ApplicationError:

@@ -76,7 +76,7 @@ def find_cause(environment: Environment, deployment: Deployment) -> ReleaseCause
 
 
 def is_switch_back(environment: Environment, deployment: Deployment) -> bool:
-    """Return True if replacing the live release with this deployment is a rollback, or the work of a run."""
+    """Return True if making this deployment live restores an earlier release, or is what a portal run requested."""
     live = environment.live
     if live is None or live == deployment:
         return False
@@ -86,24 +86,31 @@ def is_switch_back(environment: Environment, deployment: Deployment) -> bool:
 
 
 def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
-    """Record that a source reports a release as live, and return the environment. The caller holds the row lock."""
+    """Update and return the environment after a source, such as the hosting provider, saw a deployment live.
+
+    The caller holds the environment's row lock.
+    """
     deployment = sighting.deployment
     previous = environment.live
     if previous == deployment:
         return _confirm_live_release(environment, sighting)
 
-    # If a run made the switch, attribute it to that run. A rollback pins the environment, and undoing one unpins it.
+    # If a portal run made the switch, attribute it to that run. A rollback pins the environment, which blocks other
+    # releases from being deployed, and a roll-forward unpins it. Undoing either does the opposite.
     cause = find_cause(environment, deployment)
     run = cause.rollback
     if run and cause.is_undo:
         return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
     if run and cause.is_target and not sighting.has_problem:
+        # If the run's target is already live, another deployment of it is not a second switch by the run.
         is_copy_of_target = run.target_id != deployment.pk and run.target_id == environment.live_id
         if not is_copy_of_target:
             return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
 
     if previous:
         _update_rolled_back_marks(environment, previous, sighting, cause)
+
+    # A first report shows what was already live, rather than a change that has just happened.
     had_indirect_source = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
     is_first_host_report = sighting.source == SOURCE_HOST and had_indirect_source
     is_first_report = previous is None or is_first_host_report
@@ -118,20 +125,25 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
 def _update_rolled_back_marks(
     environment: Environment, previous: Deployment, sighting: Sighting, cause: ReleaseCause
 ) -> None:
-    """Update the rolled-back marks if `previous` was replaced by a rollback's build, or from outside the portal."""
-    building_run = cause.builder
+    """Update which deployments are marked as rolled back, now that the sighted deployment has replaced `previous`."""
+    building_run = cause.builder  # a portal run whose merge or build may have produced the new deployment
     if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
         mark_rolled_back_by_run(previous, sighting.deployment, building_run)
         return
-    # A release that the provider is still rolling out may only have lost its traffic.
+    # If the provider is still rolling out `previous`, it may only have lost its traffic, which is not a rollback.
     is_still_rolling_out = sighting.desired == previous
-    if not cause.is_target and not is_still_rolling_out:
+    was_switched_by_run = cause.is_target
+    if not was_switched_by_run and not is_still_rolling_out:
         _apply_external_change(environment, previous, sighting)
 
 
 def record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
-    """Mark the release that was rolling out as rolled back, now that the host has dropped it and `live` serves."""
-    desired = environment.desired
+    """Handle a rollout that the hosting provider, `host`, has abandoned while `live` keeps serving.
+
+    If a portal run switched back to `live`, attribute the change to it. If no run is involved and the rollout was a
+    stuck upgrade, someone undid it at the provider, so mark it as rolled back.
+    """
+    desired = environment.desired  # the deployment that was rolling out
     if desired is None or desired == live:
         return environment
     run = find_cause(environment, desired).rollback
@@ -153,9 +165,10 @@ def _is_later_release(desired: Deployment, live: Deployment) -> bool:
 
 
 def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployment) -> None:
-    """Mark the previous release as rolled back if a registration reveals that the live one rebuilt an older commit.
+    """Detect a rollback that was done by rebuilding an older commit, and mark the replaced release as rolled back.
 
-    Many hosts know no commits, so the change looked like a new release when it was observed. The caller holds the lock.
+    Many hosting providers do not report commits, so the rebuild looks like a new release until CI registers its commit.
+    The caller holds the environment's lock.
     """
     if environment.live_id != deployment.pk or environment.live_source != SOURCE_HOST:
         return
@@ -163,12 +176,12 @@ def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployme
     if last_period is None:
         return
     was_live_before = deployment.live_periods.count() > 1
-    if was_live_before:
+    if was_live_before:  # a rebuild is a new deployment, so it is live for the first time
         return
     previous = last_period.deployment
     if previous.rolled_back_to_id == deployment.pk:  # already marked, and perhaps cleared since
         return
-    original = live_history.find_original(deployment)
+    original = live_history.find_original(deployment)  # an earlier deployment of the same code
     if original and live_history.is_ahead_of(previous, original):
         host = environment.host_report.get("host")  # changing the hosting connection can clear the report
         actor_label = f"someone in {host}" if host else "someone"
@@ -189,12 +202,16 @@ def apply_registered_change(environment: Environment, deployment: Deployment) ->
 
 
 def _confirm_live_release(environment: Environment, sighting: Sighting) -> Environment:
-    """Refresh the live release. If it is a run's target and has only now become healthy, that run took effect."""
+    """Record that the deployment that is already live was seen again.
+
+    If it has just become healthy while a run is waiting to switch to it, also record that the run's switch took effect.
+    """
     environment.live_source = sighting.source
     # Prefer the request time: a slow response would otherwise make a report that was requested later look outdated.
     environment.live_seen_at = sighting.requested_at or sighting.observed_at
     environment.save(update_fields=["live_source", "live_seen_at"])
-    if not sighting.has_recovered or sighting.desired:
+    is_rollout_in_progress = sighting.desired is not None
+    if not sighting.has_recovered or is_rollout_in_progress:
         return environment
 
     cause = find_cause(environment, sighting.deployment)
@@ -206,21 +223,22 @@ def _confirm_live_release(environment: Environment, sighting: Sighting) -> Envir
 
 
 def _apply_external_change(environment: Environment, previous: Deployment, sighting: Sighting) -> None:
-    """Update the rolled-back marks after the live release was changed outside the portal.
+    """Update which deployments are marked as rolled back, after the live release was changed outside the portal.
 
-    Returning to an earlier release marks the later ones as rolled back, as a rollback does. Going forward to one of
-    those clears the marks up to it. The first promotion of an older build is not a rollback.
+    Returning to an earlier release marks the later ones. Going forward to a marked release unmarks it and those before
+    it. Promoting an older build that was never live is not a rollback.
     """
     deployment = sighting.deployment
     restored = live_history.find_restored_deployment(deployment, previous)
-    if restored is None and sighting.is_pinned and live_history.is_ahead_of(previous, deployment):
-        restored = deployment  # the host reports a rollback to a release that served before the portal was set up
+    host_reports_rollback = sighting.is_pinned
+    if restored is None and host_reports_rollback and live_history.is_ahead_of(previous, deployment):
+        restored = deployment  # it was live before the portal began to record history
     if restored is None:
         _clear_marks_up_to(deployment)
         return
 
     was_only_registered = environment.live_source == SOURCE_REGISTRATION
-    has_host_evidence = sighting.is_pinned or sighting.has_previous_served
+    has_host_evidence = host_reports_rollback or sighting.has_previous_served
     if was_only_registered and not has_host_evidence:
         return  # the previous release may never have been live
     actor_label = f"someone in {sighting.source_name}" if sighting.source == SOURCE_HOST else "someone"
@@ -241,7 +259,11 @@ def _clear_marks_up_to(deployment: Deployment) -> None:
 
 
 def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_first_report: bool) -> bool:
-    """Return True for a restart, or for the host's first report of what another source has already reported."""
+    """Return True if `deployment` is the same version and build as `previous`, so no new release went live.
+
+    Equal image digests prove a restart. Without digests, assume so only in the hosting provider's first report, which
+    repeats what another source has already reported.
+    """
     if previous.version != deployment.version or not live_history.has_same_artefact(previous, deployment):
         return False
     has_both_digests = bool(previous.image_digest and deployment.image_digest)

@@ -27,9 +27,10 @@ def find_shared_use(connection: Connection) -> AccountUse | None:
 
 @transaction.atomic
 def mark_separate(connection: Connection, *, by: Actor) -> bool:
-    """Mark the connection's current version as separate. Return False if that awaits a second approver.
+    """Declare that a connection does not target production, although it shares a credential with production.
 
-    Raises ForbiddenError, or ApplicationError unless a credential is all that it shares with production.
+    The mark lasts until the connection changes. Return False if it awaits a second approver. Raises ForbiddenError, or
+    ApplicationError if the connection shares nothing with production or targets the same resources.
     """
     connection = _lock(connection, by)
     shared_use = find_shared_use(connection)

@@ -27,9 +27,10 @@ class TrafficSlot:
 def get_traffic_slots(
     live: Deployment | None, newest_first: Sequence[Deployment], host_report: Mapping[str, Any]
 ) -> list[TrafficSlot]:
-    """Return the blue and the green slot, or an empty list if there is no standby or either is unregistered.
+    """Return the two slots of a blue-green deployment, older first, or [] unless there are two known deployments.
 
-    `host_report` is the hosting provider's `{shares, addresses}`. It is empty if the report predates the last change.
+    In the hosting provider's `host_report`, "shares" maps deployment references to traffic percentages, and "addresses"
+    maps URLs to references. The report is empty if it predates the last change.
     """
     by_reference = {deployment.reference: deployment for deployment in newest_first}
     shares = _get_shares(live, newest_first, host_report)

@@ -102,6 +102,7 @@ def _are_comparable(deployment: Deployment, previous: Deployment) -> bool:
     """Return True if both deployments have fingerprints made with the same key."""
     snapshot = deployment.variables or {}
     previous_snapshot = previous.variables or {}
+    # "seen" lists the environment variables' fingerprints, and is absent if they could not be fetched.
     both_have_fingerprints = "seen" in snapshot and "seen" in previous_snapshot
     return both_have_fingerprints and snapshot["key"] == previous_snapshot["key"]
 

@@ -31,6 +31,7 @@ class DeploymentIdentity(NamedTuple):
 
     @property
     def version_number(self) -> str:
+        """The normalised number, such as "1.2.0" or "api@1.2.0". Empty if absent, or for a dirty tree or moved tag."""
         name = parse_name(self.version)
         if name.is_modified or not name.number:
             return ""
@@ -52,14 +53,15 @@ Keys = dict[DeploymentIdentity, str]
 def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
     """Map each release's key to its deployments, oldest first.
 
-    The strongest identity wins: commit, image digest, version number, the provider's immutable ID. A deployment that
-    lacks a stronger one takes it from the deployments that share a weaker one, unless they disagree. A commit with
-    several image digests has one release for each.
+    A key comes from the most reliable identifier available: commit, then image digest, version number and the
+    provider's immutable ID. Missing identifiers are inferred: a deployment of "1.2.0" without a commit gets the commit
+    of the other "1.2.0" deployments, if they agree. A commit with several image digests has one release for each.
     """
     keys = _assign_commit_keys(deployments)
     keys |= _assign_image_keys(deployments, keys)
     keys |= _infer_missing_keys(deployments, keys)
 
+    # A deployment that still has no key takes that of others with its provider ID, or else gets one of its own.
     keys_by_id = _index(keys, _get_immutable_id)
     groups = defaultdict(list)
     for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
@@ -109,19 +111,24 @@ def get_release_fields(key: str, deployments: Sequence[DeploymentIdentity]) -> d
 
 
 def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
-    """Split a commit's deployments into one release per image digest. Those whose image is unknown keep `key`."""
+    """Split a release's deployments into one release per image digest, if there are several. Return them by key.
+
+    Deployments whose image cannot be determined stay under `key`, which has the form "commit:<hash>".
+    """
     commit = key.removeprefix("commit:")
     build_keys = {deployment: f"build:{commit}@{deployment.digest}" for deployment in deployments if deployment.digest}
     if len(set(build_keys.values())) < 2:
         return {key: deployments}
 
-    keys_by_id = _index(build_keys, _get_immutable_id)
-    keys_by_version = _index(build_keys, _get_version_number)
+    build_keys_by_provider_id = _index(build_keys, _get_immutable_id)
+    build_keys_by_version = _index(build_keys, _get_version_number)
     builds = defaultdict(list)
     for deployment in deployments:
         build_key = build_keys.get(deployment)
-        if build_key is None:  # infer the image from deployments with the same immutable ID or version
-            possible_keys = keys_by_id[deployment.immutable_id] or keys_by_version[deployment.version_number]
+        if build_key is None:  # infer the image from deployments with the same provider ID or version, if they agree
+            possible_keys = build_keys_by_provider_id[deployment.immutable_id]
+            if not possible_keys:
+                possible_keys = build_keys_by_version[deployment.version_number]
             build_key = _get_only(possible_keys) or key
         builds[build_key].append(deployment)
     return builds
@@ -148,7 +155,8 @@ def _assign_commit_keys(deployments: Sequence[DeploymentIdentity]) -> Keys:
 def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys) -> Keys:
     """Return release keys for deployments that have an image digest but no commit.
 
-    An image gets its commit's key if other deployments identify exactly one commit, and otherwise a key of its own.
+    If other deployments with the same digest, or else the same version number, point to exactly one commit, the key is
+    that commit's key from `commit_keys`. Otherwise it is "image:<digest>".
     """
     image_keys = {
         deployment: f"image:{deployment.digest}"
@@ -156,18 +164,19 @@ def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: K
         if deployment.digest and deployment not in commit_keys
     }
     commits_by_digest = _index(commit_keys, lambda deployment: deployment.digest)
-    commits_by_image = _match_images_by_version(image_keys, commit_keys)
+    commits_via_version = _match_images_by_version(image_keys, commit_keys)
     keys = {}
     for deployment, image_key in image_keys.items():
-        possible_commits = commits_by_digest[deployment.digest] or commits_by_image[image_key]
+        possible_commits = commits_by_digest[deployment.digest] or commits_via_version[image_key]
         keys[deployment] = _get_only(possible_commits) or image_key
     return keys
 
 
 def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict[str, set[str]]:
-    """Map each image key to the commit keys with which it shares a version number.
+    """Infer which commits each image was built from, through deployments that have the same version number.
 
-    A version counts only if it has exactly one image and one commit, and that commit has no known image.
+    Both arguments map deployments to release keys, and the result maps an image's key to commit keys. A version counts
+    only if it has exactly one image and one commit, and that commit has no known image.
     """
     commits_by_version = _index(commit_keys, _get_version_number)
     images_by_version = _index(image_keys, _get_version_number)

@@ -25,20 +25,21 @@ def resolve_for(environment: Environment, name: ReleaseName) -> Resolution:
 
 
 def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bool:
-    """Return whether the label refers to more than one commit in this environment, counting `commit`."""
+    """Return whether `version`, such as "main", has stood for several commits in the environment, counting `commit`."""
     name = parse_name(version)
     resolution = resolve(environment.deployments.all(), name)
     deployments = [deployment for deployment in resolution.candidates if _has_label(deployment, name)]
     registered_commits = {deployment.commit for deployment in deployments}
     known_commits = {commit.strip(), *registered_commits}
     known_commits.discard("")
-    longest_commit = max(known_commits, key=len, default="")
+    longest_commit = max(known_commits, key=len, default="")  # the others may be abbreviations of it
     if not all(is_same_commit(known_commit, longest_commit) for known_commit in known_commits):
         return True
     if all(deployment.commit for deployment in deployments):
         return False
 
-    # Without commits to compare, a rollback between two releases with this label shows that they differ.
+    # Some commits are unknown. If one deployment of this version was rolled back and the rollback's target (the pinned
+    # deployment) has the same version, then the two must differ.
     pin = get_active_pin(environment)
     if pin is None or not _has_label(pin.deployment, name):
         return False
@@ -46,7 +47,11 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
 
 
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:
-    """Return whether `version` and `commit` identify this deployment. An ambiguous label alone does not."""
+    """Return whether `version` and `commit` identify this deployment.
+
+    Image digests decide if both are known. Otherwise the version must name the deployment, and the commits must match.
+    If a commit is unknown, the version suffices unless it has been used for several commits.
+    """
     name = parse_name(version, commit)
     digest = get_digest(deployment)
     if name.has_digest(digest):
@@ -68,6 +73,7 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
 def find_latest(deployments: QuerySet[Deployment], version: str, commit: str) -> Deployment | None:
     """Return the latest of `deployments` that `version` and `commit` identify or, failing that, may refer to."""
     resolution = resolve(deployments, parse_name(version, commit))
+    # Prefer exact matches, then other images of the same code, then uncertain matches.
     matches = resolution.matches or resolution.other_builds or resolution.possible
     for match in matches:
         if not match.discovered:  # prefer a registered deployment, because only a registration has the details
@@ -76,24 +82,30 @@ def find_latest(deployments: QuerySet[Deployment], version: str, commit: str) ->
 
 
 def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:
-    """Return the verdicts that apply in the environment to a release that the name may refer to."""
+    """Return the rolled-back and known-bad verdicts that apply to a release name in the environment.
+
+    `resolution` holds the parsed name, the deployments that it identifies (`matches`) or may mean (`candidates`), and
+    those that differ from it only in their image digest (`other_builds`).
+    """
     name = resolution.name
     is_known_image = any(name.has_digest(get_digest(match)) for match in resolution.matches)
     if is_known_image:
         verdicts = _list_verdicts(environment, resolution.matches)
         if not any(get_commit(match) for match in resolution.matches):
-            # The image's commit is unknown, so also look up the name's commit, and its version if the image never ran.
+            # No commit is stored for the image, so also search by the commit in the name. Search by the name's version
+            # as well, but only if the image was never deployed.
             was_deployed = any(match.confirmed or match.served_at for match in resolution.matches)
-            code_name = replace(name, text="", label="", number="") if was_deployed else name
-            verdicts += _list_code_verdicts(environment, code_name)
+            name_without_version = replace(name, text="", label="", number="")
+            verdicts += _list_code_verdicts(environment, name_without_version if was_deployed else name)
     else:
         verdicts = _list_verdicts(environment, [*resolution.candidates, *resolution.other_builds])
-        if name.digest:
+        if name.digest:  # a new image inherits verdicts about its code, but not those about another build
             verdicts = _select_for_new_build(verdicts)
     if verdicts:
         return verdicts
 
-    # A configuration-only rollback says nothing about the code, but blocks its own version where it happened.
+    # A rollback that changed only configuration yields no verdict above, because the code was not at fault. It still
+    # blocks that version in the environment where it happened.
     return [
         Verdict(ROLLED_BACK, deployment, is_service_wide=False)
         for deployment in resolution.candidates
@@ -132,7 +144,11 @@ def _list_code_verdicts(environment: Environment, name: ReleaseName) -> list[Ver
 
 
 def _select_for_new_build(verdicts: Sequence[Verdict]) -> list[Verdict]:
-    """Return the verdicts that also apply to a new image of the same code, omitting those that blame one build."""
+    """Return the verdicts (rolled-back or known-bad marks) that carry over to a new image of the same code.
+
+    A rollback to another image of the same code blames the build, not the code. Such a rollback is omitted, and so is
+    any known-bad mark on that build.
+    """
     faulty_build_ids = {verdict.deployment.release_id for verdict in verdicts if is_build_rollback(verdict)}
     selected = []
     for verdict in verdicts:

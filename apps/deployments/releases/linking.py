@@ -61,7 +61,7 @@ def _link_and_refresh(deployment: Deployment) -> None:
 
 @transaction.atomic(savepoint=False)
 def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> bool:
-    """Link the service's pending deployments. Return False, with nothing changed, if a lock is unavailable."""
+    """Assign the service's unlinked deployments to releases. Return False, changing nothing, if a lock is taken."""
     has_lock = _lock_releases(service_id, wait=wait)
     if not has_lock:
         return False
@@ -127,14 +127,17 @@ def _load_related(deployments: QuerySet[Deployment], seeds: set[DeploymentIdenti
 
 
 def _build_identity_filter(seeds: Collection[DeploymentIdentity]) -> Q:
-    """Match deployments that share part of their identity with one of `seeds`. Requires the `commit_prefix` alias."""
+    """Match deployments that share a commit, version, digest, provider ID or release with one of `seeds`.
+
+    The queryset must define the `commit_prefix` alias.
+    """
     prefixes = {seed.commit_hash[:SHORT_COMMIT_LENGTH] for seed in seeds if seed.commit_hash}
     digests = {seed.digest for seed in seeds if seed.digest}
     immutable_ids = {seed.immutable_id for seed in seeds if seed.immutable_id}
     release_ids = {seed.release_id for seed in seeds if seed.release_id}
     return (
         Q(commit_prefix__in=prefixes)
-        | _build_version_filter(seeds, prefixes | digests)
+        | _build_version_filter(seeds, fragments=prefixes | digests)  # a version can embed a commit or a digest
         | Q(image_digest__in=digests)
         | Q(immutable_id__in=immutable_ids)
         | Q(release__in=release_ids)
@@ -157,9 +160,10 @@ def _build_version_filter(seeds: Collection[DeploymentIdentity], fragments: set[
 def _choose_releases(
     organisation_id: UUID, service_id: UUID, groups: Groups, existing: Sequence[Release]
 ) -> dict[str, Release]:
-    """Return a release, possibly unsaved, for each group's key.
+    """Return a Release row, possibly unsaved, for each release key in `groups`, which maps keys to deployments.
 
-    A release whose key is no longer in use keeps its ID: the oldest new group with one of its deployments reuses it.
+    Regrouping can change a release's key. To keep its ID stable, a row whose key has disappeared is reused for the
+    oldest new group that contains one of its deployments.
     """
     releases = {release.key: release for release in existing if release.key in groups}
     reusable = {release.pk: release for release in existing if release.key not in groups}

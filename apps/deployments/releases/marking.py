@@ -17,10 +17,10 @@ from apps.timeline.models import Event
 
 @transaction.atomic
 def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
-    """Mark a deployment as a valid rollback target, and clear the verdicts that apply to it.
+    """Mark a deployment as a valid rollback target, and clear the rolled-back and known-bad verdicts that apply to it.
 
-    A verdict on another build of its commit keeps applying to that build.
-    Raises InvalidInputError, or ForbiddenError unless `by` may clear all of them.
+    A verdict inherited from another image of the same commit is lifted only for this image.
+    Raises InvalidInputError, or ForbiddenError unless `by` may clear every verdict.
     """
     permissions.may_register(by, deployment).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=500)
@@ -72,8 +72,8 @@ def get_known_bad_reason(deployment: Deployment) -> str:
 def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> PermissionResult:
     """Check whether the person may clear a verdict by marking this deployment as known good.
 
-    A mark in production always clears a non-production verdict, and the reverse is never allowed. In other cases, the
-    person needs permission in the verdict's environment.
+    A verdict is a rolled-back or known-bad mark from some environment. Marking a production deployment can always clear
+    a non-production verdict, but never the reverse. Otherwise the person needs permission in the verdict's environment.
     """
     is_from_production = verdict.environment.is_production
     is_in_production = deployment.environment.is_production

@@ -84,7 +84,11 @@ class ReleaseMatrix:
 def build_matrix(
     service: Service, visibility: Visibility = FULL_VISIBILITY, release_visibility: Visibility = FULL_VISIBILITY
 ) -> ReleaseMatrix:
-    """Return the matrix of the environments within both visibilities. At most six queries; calls no provider."""
+    """Return a table of each release's state (columns) in each environment (rows). At most six queries.
+
+    It has only the environments that the viewer may see (`visibility`) and whose releases they may see
+    (`release_visibility`). No provider is called.
+    """
     visibility = _intersect(service, visibility, release_visibility)
     environments = _load_environments(service, visibility)
     releases, has_more = _select_releases(service, environments)
@@ -94,6 +98,7 @@ def build_matrix(
     rows = []
     for environment in environments:
         live_status = get_live_status(environment)
+        # Set if the release that is live here was rolled back in another environment.
         origin = still_running.get_rollback_origin(environment, visibility)
         cells = []
         for release in releases:
@@ -136,7 +141,7 @@ class ReleaseSelection(NamedTuple):
 
 
 def _select_releases(service: Service, environments: Sequence[Environment]) -> ReleaseSelection:
-    """Return the releases in use and the latest ones, newest first, and whether there are others."""
+    """Return the live, rolling-out and pinned releases plus the latest others, newest first, and whether more exist."""
     in_use_ids = set()
     for environment in environments:
         pinned = [pin.deployment for pin in environment.open_pins]
@@ -180,6 +185,7 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
         return MatrixCell(release, CellState.NEVER_DEPLOYED)
     traffic_shares = environment.host_report.get("shares") or {}
     percent = traffic_shares.get(deployment.reference) or None
+    # A pin blocks new releases after a rollback. `holds` means that the hosting provider enforces it too.
     pinned_at_provider = [get_held_deployment(environment, pin) for pin in environment.open_pins if pin.holds]
     return MatrixCell(
         release,
@@ -191,7 +197,8 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
 
 
 def _get_state(environment: Environment, deployment: Deployment, percent: float | None) -> CellState:
-    if deployment.pk == environment.desired_id:
+    """Return the deployment's state in the environment. `percent` is its share of traffic, if known."""
+    if deployment.pk == environment.desired_id:  # `desired` is the deployment that the provider is rolling out
         return CellState.STUCK if environment.stuck_reason else CellState.ROLLING_OUT
     serves_during_rollout = bool(percent) and environment.desired_id is not None
     if deployment.pk == environment.live_id or serves_during_rollout:
