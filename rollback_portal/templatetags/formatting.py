@@ -5,7 +5,7 @@ import unicodedata
 from collections.abc import Mapping
 from datetime import timedelta
 
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from apps.core.parsing.whitespace import is_printable
@@ -104,12 +104,11 @@ def visible(text: object) -> str:
 
 def inline_code(text: object) -> SafeString:
     """Return the text as HTML with invisible characters escaped, and with names in backticks as `code` elements."""
-    html = SafeString()
+    fragments = []
     for index, part in enumerate(CODE_SPAN_RE.split(visible(text))):
         is_code = index % 2 == 1  # split() alternates between plain text and the captured spans
-        template = "<code>{}</code>" if is_code else "{}"
-        html += format_html(template, part)
-    return html
+        fragments.append(format_html("<code>{}</code>", part) if is_code else part)
+    return format_html_join("", "{}", ((fragment,) for fragment in fragments))
 
 
 def sorted_items(mapping: Mapping[str, object]) -> list[tuple[str, object]]:

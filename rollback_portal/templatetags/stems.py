@@ -36,9 +36,8 @@ def stem_chart(stems: Sequence[tuple[str, MetricResult]], id: str) -> SafeString
     first_result = columns[0].result
     max_value = _choose_max_value([column.result for column in columns])
 
-    stems_html = SafeString()
-    for column in measured_columns:
-        stems_html += _render_stem(column.x, column.result, max_value)
+    rendered_stems = [_render_stem(column.x, column.result, max_value) for column in measured_columns]
+    stems_html = format_html_join("", "{}", ((stem,) for stem in rendered_stems))
     latest_label = ""
     if measured_columns:
         latest = measured_columns[-1]

@@ -16,6 +16,7 @@ DELEGATES = {
     "announce_runs": "_announce_unhandled",
     "deliver_anchors": "webhooks.deliver_pending",
     "probe_due_environments": "_probe_environments",
+    "run_due_probes": "_start_due_rounds",
     "run_if_due": "verify_all",
 }
 # Their loops only select or group values that are already in memory.
@@ -24,7 +25,6 @@ ALLOWED_LOOPS = {
     "_announce_missed_requests",
     "poll_due",
     "run_due_counts",
-    "run_due_probes",
     "verify_all",
     "withdraw_all",
 }
