@@ -64,7 +64,7 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
         if positions:
             noun = "Step" if len(positions) == 1 else "Steps"
             verb = "changes" if len(positions) == 1 else "change"
-            numbers = join_names(sorted(map(str, positions)), "and")
+            numbers = join_names([str(position) for position in sorted(positions)], "and")
             warnings.append(
                 f"{noun} {numbers} in {environment} {verb} {resource}, so this counts as a production change."
             )

@@ -163,8 +163,9 @@ def plan_json(request: Request, pk: UUID) -> HttpResponse:
 def rollback_log(request: Request) -> HttpResponse:
     """The rollback log, as a page or as a CSV or JSON export."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    runs = filter_by_visibility(Rollback.objects.visible_to(request.person), get_internal_visibility(request.person))
-    runs = get_log_queryset(runs, get_visibility(request.person))
+    visible_runs = Rollback.objects.visible_to(request.person)
+    internal_runs = filter_by_visibility(visible_runs, get_internal_visibility(request.person))
+    runs = get_log_queryset(internal_runs, get_visibility(request.person))
     if request.GET.get("format") == "csv":
         return build_log_csv_response(runs, exported_by=request.person)
     if request.GET.get("format") == "json":
