@@ -11,7 +11,10 @@ from apps.providers.runners.allowlist import authorise_assignment
 def authorise_runner(
     environment: Environment, role: str, connection: Connection, *, by: Actor, is_new: bool = False
 ) -> None:
-    """Raise InvalidInputError if the connection has a runner that the environment may not use."""
+    """Raise InvalidInputError if the connection has a runner that the environment may not use.
+
+    `is_new` means that the environment is being created, in which case access may be requested instead.
+    """
     if connection.runner_id:
         reference = environment.to_ref()
         authorise_assignment(connection, reference, by=by, field=f"connections.{role}", is_new=is_new)

@@ -55,7 +55,8 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
 
     columns: list[str | Left] = [*TEXT_COLUMNS]
     columns += [Left("commit", len(commit)) for commit in commits]  # a commit matches only by its prefix
-    if versions or commits:  # a service name narrows these, but alone it would list all of the service's releases
+    # Allow queries such as "api 1.2.0". A service name alone must not match, as it would list all of its releases.
+    if versions or commits:
         columns += ["service__slug", "service__name", "environment__name"]
 
     recent_ids, *prefix_match_ids = _iter_candidate_ids(visible, versions, commits)

@@ -87,7 +87,7 @@ def change_service(
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the slug is in use.
     """
-    # Changing a unique column needs the stronger lock, and upgrading to it later could deadlock.
+    # Changing the unique slug needs FOR UPDATE. Take it now, because upgrading from FOR NO KEY UPDATE could deadlock.
     keeps_slug = slug is None or slug == service.slug
     service = Service.objects.select_for_update(no_key=keeps_slug).get(pk=service.pk)
     permissions.may_manage_services(by).raise_if_denied()
@@ -109,7 +109,8 @@ def change_service(
     service.save(update_fields=changed_fields)
 
     if components is not None:
-        components_changed = _set_components(service, validation.clean_string_list(components, "parts"))
+        cleaned_names = validation.clean_string_list(components, "parts")  # the field's legacy name
+        components_changed = _set_components(service, cleaned_names)
         if components_changed:
             component_names = ", ".join(str(component) for component in list_components(service)) or "none"
             changes.append(f"components: {component_names}")

@@ -70,14 +70,14 @@ class ReleaseName:
         return bool(self.number or self.hashes or BUILD_NUMBER_RE.fullmatch(self.label))
 
     def has_same_label(self, other: ReleaseName) -> bool:
-        """Return True if both are spellings of one label or of one version number with the same build metadata."""
+        """Return True if both names spell the same tag or version, such as "v1.2.0+45" and "1.2.0-45"."""
         if self.label and is_same_version(self.label, other.label):
             return True
-        if not self._is_comparable(other):
+        if not self._is_comparable(other):  # one has no version number, or the packages differ
             return False
         if self.build and other.build:
             return self.full_number == other.full_number
-        # Docker's metadata action writes "-" for "+".
+        # Image tags cannot contain "+", so Docker's metadata action writes "-" before the build metadata.
         return self.full_number.replace("+", "-") == other.full_number.replace("+", "-")
 
     def has_same_number(self, other: ReleaseName) -> bool:
@@ -111,11 +111,12 @@ def parse_name(text: str, commit: str = "") -> ReleaseName:
     text = text.strip()
     raw_label, digest = _split_digest(text)
     is_branch = raw_label.startswith("refs/heads/")
-    # The portal appends a suffix in parentheses either to number a revision, or because an image tag has moved.
+    # The portal tells deployments of one version apart with a suffix in parentheses. "1.2.0 (revision 3)" is still
+    # 1.2.0, but any other suffix means that the tag was moved to a different image.
     has_moved_tag = bool(PORTAL_SUFFIX_RE.search(raw_label)) and REVISION_SEPARATOR not in raw_label
     label = _strip_location(PORTAL_SUFFIX_RE.sub("", raw_label), has_digest=bool(digest))
     clean_label = DIRTY_SUFFIX_RE.sub("", label)
-    is_dirty = clean_label != label
+    is_dirty = clean_label != label  # built from uncommitted changes
     is_modified = has_moved_tag or is_dirty
 
     # A branch name is never read as a version number or a commit hash.
@@ -128,6 +129,7 @@ def parse_name(text: str, commit: str = "") -> ReleaseName:
         package=version.package,
         commit=commit.strip().lower(),
         own_commit="" if is_modified or is_branch else _find_own_commit(label),
+        # Unlike `own_commit`, which is certain, these are all the parts of the label that look like a commit hash.
         hashes=() if is_branch else tuple(EMBEDDED_HASH_RE.findall(label.lower())),
         digest=digest,
         is_modified=is_modified,
@@ -168,11 +170,11 @@ def _split_digest(text: str) -> ImageName:
 
 
 def _strip_location(label: str, *, has_digest: bool) -> str:
-    """Remove a Git namespace or an image repository."""
+    """Reduce a Git ref or an image reference to its tag: "refs/tags/v1^{}" and "ghcr.io/acme/app:v1" both give "v1"."""
     if image := IMAGE_TAG_RE.fullmatch(label):
         return image["tag"]
     if has_digest and "/" in label and not GIT_PREFIX_RE.match(label):
-        return ""  # a repository without a tag
+        return ""  # as in "acme/app@sha256:…", which has a repository but no tag
     return GIT_SUFFIX_RE.sub("", GIT_PREFIX_RE.sub("", label))
 
 
@@ -187,15 +189,16 @@ def _find_own_commit(label: str) -> str:
 
 def _parse_version(label: str) -> _Version:
     """Split a label such as "api-v1.2.0+45" into its version number, build metadata and package name."""
-    described = DESCRIBE_RE.fullmatch(label)
-    if described and described["distance"] == "0":  # `git describe --long` on the tag itself
-        label = f"{described['tag']}+g{described['commit']}"
+    git_describe = DESCRIBE_RE.fullmatch(label)
+    if git_describe and git_describe["distance"] == "0":  # "v1.2.0-0-g1a2b3c4" is the tag v1.2.0 itself
+        label = f"{git_describe['tag']}+g{git_describe['commit']}"
 
+    # Split off a package prefix such as "api-", unless the label is already a plain version or looks like a branch.
     package = ""
-    packaged = None if get_version_number(label) else PACKAGE_RE.fullmatch(label)
-    if packaged and not BRANCH_PREFIX_RE.match(label):
-        label = packaged["version"]
-        package = packaged["package"].lower()
+    package_match = None if get_version_number(label) else PACKAGE_RE.fullmatch(label)
+    if package_match and not BRANCH_PREFIX_RE.match(label):
+        label = package_match["version"]
+        package = package_match["package"].lower()
     if package in NEUTRAL_PACKAGES:  # a prefix such as "release-" names no package
         package = ""
 

@@ -27,9 +27,10 @@ def list_pin_requests(pin: Pin) -> list[ApprovalRequest]:
 
 
 def covers(approval_request: ApprovalRequest, service_id: UUID, name: ReleaseName, *, trust_label: bool = True) -> bool:
-    """Return whether the request names this release, under any spelling.
+    """Return whether a redeployment approval request applies to the release `name`, however either is spelled.
 
-    A request for an image digest covers only that image, and one for a commit hash covers all its builds.
+    A request for an image digest covers only that image, and one for a commit hash covers all builds of that commit.
+    With `trust_label`, an equal tag or version is enough. Pass False if the label has been used for several releases.
     """
     content = get_verified_content(approval_request)
     if content is None:
@@ -43,16 +44,17 @@ def covers(approval_request: ApprovalRequest, service_id: UUID, name: ReleaseNam
     if not is_same_commit(resolve_commit(service_id, approved), resolve_commit(service_id, name)):
         return False
 
-    # The commits match. A request by label covers only the images that are known under that label, if there are any.
+    # The commits match. If the request named a label with known images, it covers only those images.
     approved_digests = {digest for digest in _list_digests(service_id, approved) if digest}
     if approved.commit_hash or not approved_digests:
         return True
-    return all(digest in approved_digests for digest in _list_digests(service_id, name) if digest)
+    release_digests = {digest for digest in _list_digests(service_id, name) if digest}
+    return release_digests.issubset(approved_digests)
 
 
 def is_redeployment_approved(deployment: Deployment) -> bool:
     """Return whether redeploying this code was approved after the environment's latest rollback."""
-    pin = deployment.environment.pins.order_by("-since").first()
+    pin = deployment.environment.pins.order_by("-since").first()  # the deploy block created by the latest rollback
     if pin is None:
         return False
     name = parse_name(add_digest(deployment.version, deployment.image_digest), deployment.commit)

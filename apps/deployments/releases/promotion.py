@@ -97,7 +97,7 @@ def check_requirement(environment: Environment, resolution: Resolution, visibili
     source = environment.requires_verification_in
     if source is None:
         return None
-    source_name = source.name if visibility.includes(get_scope(source)) else ""
+    source_name = source.name if visibility.includes(get_scope(source)) else ""  # empty if hidden from the viewer
     outcome = _evaluate(source, resolution)
     if outcome.state != RequirementState.VERIFIED and is_return(environment, resolution):
         outcome = _Outcome(RequirementState.EXEMPT)  # the release has served this environment before
@@ -115,7 +115,10 @@ def check_requirement(environment: Environment, resolution: Resolution, visibili
 
 
 def list_failure_warnings(resolution: Resolution, requirement: Requirement | None, visibility: Visibility) -> list[str]:
-    """Return a warning for each environment where the release failed verification, unless the rule reports it."""
+    """Return a warning for each environment where the release failed verification.
+
+    `requirement` is the result of the "verify in another environment first" rule. A failure it reports is not repeated.
+    """
     reported_environment_id = None
     if requirement and requirement.state == RequirementState.FAILED:
         reported_environment_id = requirement.source_id
@@ -125,8 +128,8 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
         if deployments[0].environment_id == reported_environment_id:
             continue
         if not any(deployment.verification.state == VerificationState.FAILED for deployment in deployments):
-            continue
-        decisive = _select_decisive(deployments)
+            continue  # avoids the queries below
+        decisive = _select_decisive(deployments)  # the latest conclusive result, which overrides earlier failures
         if decisive.verification.state != VerificationState.FAILED or _is_marked_good_by_user(decisive):
             continue
         if is_visible(decisive, visibility):
@@ -160,18 +163,22 @@ def _validate_source(environment: Environment, source: Environment) -> None:
 
 
 def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
-    """Return a release's verification result in `source`. All builds there that the name may mean must agree."""
+    """Return whether the named release passed verification in `source`, the environment that it is promoted from.
+
+    The result is UNIDENTIFIED if the name could mean several commits, or several builds with different results.
+    """
     name = resolution.name
     matches = resolution.matches
-    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest
+    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest  # unlike "latest" or a branch
     if not matches and not has_stable_identifier:
         return _Outcome(RequirementState.UNIDENTIFIED)
     commits = {get_commit(match) for match in matches}
     commits.discard("")
-    if len(commits) > 1 and not is_one_image(name, matches):
+    if len(commits) > 1 and not is_one_image(name, matches):  # several commits can produce an identical image
         return _Outcome(RequirementState.UNIDENTIFIED)
 
-    # A deployment without a digest matches an image only if the source is not known to have run another.
+    # If `source` ran a different image of this code, do not assume that its deployments without a digest are this one.
+    # The detail follows the sentence "It was never deployed there."
     if any(build.environment_id == source.pk for build in resolution.other_builds):
         return _Outcome(RequirementState.NEVER_DEPLOYED, "Only another image of the same code was.")
     in_source = [match for match in matches if match.environment_id == source.pk]
@@ -187,8 +194,12 @@ def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
 
 
 def _get_outcome(deployment: Deployment) -> _Outcome:
-    """Return the deployment's verification result. Verdicts, incidents and users' marks override the automatic one."""
-    verdict = get_verdict(deployment)
+    """Return the deployment's verification result.
+
+    A rollback or known-bad mark in its environment, an incident that it caused, or a user's known-good mark overrides
+    the result of the automatic checks.
+    """
+    verdict = get_verdict(deployment)  # rolled back or known bad
     if verdict and verdict.deployment.environment_id == deployment.environment_id:
         return _Outcome(RequirementState.FAILED, f"It was {verdict.describe(deployment.environment_id)}.")
     eligibility = get_eligibility(deployment)
@@ -200,7 +211,10 @@ def _get_outcome(deployment: Deployment) -> _Outcome:
 
 
 def _select_decisive(deployments: Sequence[Deployment]) -> Deployment:
-    """Return the latest deployment with a verdict, or else the latest one that served, or else the latest one."""
+    """Pick the deployment whose verification result counts, from a list that is sorted latest first.
+
+    That is the latest with a conclusive result, or else the latest that was live, or else simply the latest.
+    """
     conclusive_states = (VerificationState.VERIFIED, VerificationState.FAILED)
     for deployment in deployments:
         if deployment.verification.state in conclusive_states or _is_marked_good_by_user(deployment):
@@ -230,14 +244,17 @@ def _is_marked_good_by_user(deployment: Deployment) -> bool:
 
 
 def is_return(environment: Environment, resolution: Resolution) -> bool:
-    """Return True if the name means a release that has served the environment, and no newer one."""
+    """Return True if deploying this name would return the environment to a release that was live there before."""
     name = resolution.name
-    served = [match for match in resolution.matches if _has_served(match, environment)]
+    served = [match for match in resolution.matches if _has_served(match, environment)]  # latest first
     if not served:
+        # The release that a rollback pinned the environment to counts too.
         pin = get_active_pin(environment)
         return pin is not None and identity.is_release(pin.deployment, name.text, name.commit)
-    if is_one_image(name, served):
+    if is_one_image(name, served):  # matched by digest, so the name cannot mean anything else
         return True
+
+    # The name must not also match a newer release that has never been live here.
     served_release_ids = {deployment.release_id for deployment in served}
     latest_served = served[0]
     newer_matches = [match for match in resolution.matches if match.deployed_at > latest_served.deployed_at]
@@ -245,11 +262,11 @@ def is_return(environment: Environment, resolution: Resolution) -> bool:
 
 
 def _has_served(deployment: Deployment, environment: Environment) -> bool:
-    """Return True if the deployment was observed live in the environment, or was stored later as past history."""
+    """Return True if the deployment has been live in the environment. False if the provider does not list it."""
     if deployment.environment_id != environment.pk or deployment.confirmed is False:
         return False
-    # An imported or provider-listed deployment counts if another one went live before it was stored. That tells it
-    # apart from a build that was held back and never went live.
+    # Imported history was never observed live and has no `served_at`. Recognise it by a successor that went live
+    # between its deployment and the creation of its row, which rules out a build that is merely awaiting promotion.
     successors = environment.live_periods.filter(
         started_at__gt=deployment.deployed_at, started_at__lte=deployment.created_at
     )

@@ -56,7 +56,7 @@ def request_redeployment(
         "evidence": validation.clean_text(evidence, "evidence", limit=2000),
     }
     lock_rules_shared(environment.organisation_id)
-    pin = _lock_blocking_pin(environment, content["version"])
+    pin = _lock_blocking_pin(environment, content["version"])  # the deploy block that the rollback left
     policy_decision = _evaluate_policy(environment)
     require_other_approver(
         environment.organisation_id,
@@ -78,7 +78,7 @@ def request_redeployment(
         rule_reason=policy_decision.explanation[:300],
         **policy_decision.as_request_kwargs(),
     )
-    details = content | {"question": str(approval_request.pk)}
+    details = content | {"question": str(approval_request.pk)}  # the stored key for an approval request's ID
     record_event(events.REDEPLOYMENT_REQUESTED, environment, details, by=by, **get_environment_names(environment))
     return approval_request
 
@@ -87,6 +87,7 @@ def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
     pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
     content = get_verified_content(approval_request) or {}
+    # "question" is the stored key for the approval request's ID.
     details = {"version": content.get("version", ""), "question": str(approval_request.pk)}
     record_event(events.REDEPLOYMENT_ALLOWED, pin.environment, details, by=by, **get_environment_names(pin.environment))
 
@@ -100,7 +101,7 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
         return ""
 
-    # A provider can also block releases without a rollback, or after a failed one.
+    # A pin without a rollback exists when the hosting provider itself holds new releases back (`pin.holds`).
     change = "pinned" if pin.holds and pin.rollback_id is None else "rolled back"
     reason = (
         f"{environment} was {change} to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
@@ -123,10 +124,12 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
 def list_blocking_rollbacks(
     environment: Environment, version: str, commit: str, verdicts: Sequence[Verdict]
 ) -> list[Verdict]:
-    """Return the rollbacks among `verdicts` that block the release in this environment.
+    """Return the past rollbacks among `verdicts` that still block deploying the release to this environment.
 
-    While the environment is pinned, its own rollbacks do not block the pinned release. An approved redeployment
-    overrides its own rollbacks, and those in other environments that happened before approval was requested.
+    All of them do, unless a rollback has pinned the environment to a release and one of these exceptions applies:
+
+    - Redeploying this release was approved. Only rollbacks in other environments since that request still block.
+    - This is the pinned release itself. Rollbacks in this environment normally do not block it.
     """
     rollbacks = [verdict for verdict in verdicts if verdict.kind == ROLLED_BACK]
     pin = get_active_pin(environment) if rollbacks else None
@@ -147,7 +150,7 @@ def list_blocking_rollbacks(
         elif is_elsewhere:
             is_blocking = True
         else:
-            # A name that fits the pinned release may still mean the image of the same code that it replaced.
+            # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.
             is_other_release = verdict.deployment.release_id != pin.deployment.release_id
             is_blocking = identity.is_build_rollback(verdict) and is_other_release
         if is_blocking:
@@ -177,7 +180,9 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: what broke, how it was fixed, and the effect of approving."""
     content = get_verified_content(approval_request) or {}
     pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
-    visibility = Visibility(environments=frozenset({pin.environment_id}))  # approvers may see no other environment
+    # List why the version is blocked (rolled back or known bad). Approvers may lack access to other environments,
+    # so those are not named.
+    visibility = Visibility(environments=frozenset({pin.environment_id}))
     resolution = identity.resolve_for(pin.environment, parse_name(content.get("version", "")))
     verdicts = identity.find_verdicts(pin.environment, resolution)
     descriptions = [verdict.redact(visibility).describe() for verdict in verdicts]
@@ -205,7 +210,7 @@ def _describe_activation(pin: Pin) -> str:
 
 
 def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
-    """Lock and return the pin that blocks the version. The row lock serializes concurrent requests.
+    """Lock and return the pin: the deploy block left by a rollback. The lock serializes concurrent approval requests.
 
     Raises an error if there is no pin, the version is ambiguous, or an open or granted request already covers it.
     """
@@ -219,7 +224,8 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
         )
 
     name = parse_name(version)
-    commit_hash = get_commit_hash("", commit=version) or name.commit_hash  # the version itself may be a hash
+    # Passing the version as `commit` also recognises an all-digit hash, which `parse_name` does not.
+    commit_hash = get_commit_hash(version="", commit=version) or name.commit_hash
     if candidates := resolving.list_commit_candidates(environment.service_id, commit_hash):
         raise resolving.build_ambiguity_error(version, candidates, advice="Enter the full hash.", field="version")
     if identity.is_ambiguous(environment, version):
@@ -242,7 +248,8 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
 
 
 def _list_covering_requests(pin: Pin, environment: Environment, version: str, commit: str) -> list[ApprovalRequest]:
-    """Return the pin's requests for this release. A label that names several releases matches none."""
+    """Return the redeployment approval requests made under this pin (deploy block) that apply to the release."""
+    # If the version label has been used for several releases, a request must match by commit or digest instead.
     trust_label = not identity.is_ambiguous(environment, version, commit)
     return [
         approval_request
@@ -255,7 +262,10 @@ def _evaluate_policy(environment: Environment) -> PolicyDecision:
     """Return the approval policy decision. At least one other approver for the environment is required."""
     roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
     default_rule = SubjectPolicy(
-        "Second approver", {"any_of": roles, "needed": 1}, expires_minutes=EXPIRES_MINUTES, floor=True
+        name="Second approver",
+        required_approvers={"any_of": roles, "needed": 1},
+        expires_minutes=EXPIRES_MINUTES,
+        floor=True,  # a minimum, which any stricter rule overrides
     )
     return evaluate_policy(
         environment.organisation_id, kind=APPROVAL_KIND, environment=environment, otherwise=default_rule

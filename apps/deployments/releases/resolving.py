@@ -44,7 +44,7 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     # Try exact matches first: an ID, then a reference or version.
     ids = _parse_uuids(name)
     conditions = [Q(pk__in=ids) | Q(release__in=ids)]
-    if not get_commit_hash(name):
+    if not get_commit_hash(name):  # a hash is matched by commit below
         conditions.append(Q(reference=name) | Q(version=name) | Q(immutable_id=name))
     latest_first = deployments.select_related("release").order_by("-deployed_at", "-pk")
     for condition in conditions:
@@ -55,6 +55,7 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     resolution = resolve(deployments, parse_name(name))
     matches = list(resolution.matches)
     if not matches and not resolution.name.digest:
+        # A moving label such as "latest" is only ever a possible match.
         matches = [row for row in resolution.possible if resolution.name.has_same_label(parse_name(row.version))]
     if matches:
         return matches
@@ -62,9 +63,10 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
 
 
 def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id: UUID | None = None) -> Resolution:
-    """Find `name` among `deployments`. A digest decides, then a commit, then a version or a provider's reference.
+    """Find the deployments that `name` refers to: by image digest, else by commit, version or provider reference.
 
-    With `environment_id`, names that mean something else in each environment match only in that one. One query.
+    The result separates definite `matches`, `possible` ones, and `other_builds` that match except for their digest.
+    `environment_id` is where environment-specific names, such as revision numbers, are looked up. One query.
     """
     candidates = _load_candidates(deployments, name)
     same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.digest)]
@@ -92,8 +94,8 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
 
 
 def get_commit(deployment: Deployment) -> str:
-    """Return the deployment's commit, which its release may know better than it does, or ""."""
-    release = deployment.release if deployment.is_linked else None
+    """Return the commit of the deployment's release, falling back to the deployment's own, or "" if unknown."""
+    release = deployment.release if deployment.is_linked else None  # until it is relinked, `release` may be stale
     if release and release.commit:
         return release.commit
     return deployment.commit.lower()
@@ -116,12 +118,13 @@ def resolve_commit(service_id: UUID, name: ReleaseName) -> str:
 
 
 def list_commit_candidates(service_id: UUID, commit: str) -> list[Release]:
-    """Return the service's releases that an abbreviated hash could mean if there are several, or else nothing."""
+    """Return one release for each commit that an ambiguous abbreviated hash matches. Empty if it is not ambiguous."""
     if not commit:
         return []
     matches = list(Release.objects.filter(service=service_id, commit__startswith=commit.lower()))
     releases_by_commit = {}
     for match in matches:
+        # One commit may be stored both abbreviated and in full. Count only its longest form.
         abbreviates_another = any(_extends(other, match) for other in matches)
         if not abbreviates_another:
             releases_by_commit[match.commit] = match
@@ -194,14 +197,14 @@ def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> li
 
 
 def _build_label_filter(name: ReleaseName) -> Q:
-    """Match the deployments whose version may be a spelling of the name's label."""
+    """Prefilter deployments by the text that all spellings of the label share, such as "1.2.0" for "v1.2.0+45"."""
     if numeric_prefix := NUMERIC_PREFIX_RE.match(name.number):
         common_text = numeric_prefix.group()
     else:
         common_text = min(list_spellings(name.label), key=len)
     has_label = Q(version__contains=common_text)
-    if get_commit_hash("", name.commit):
-        # A moving label may be on every deployment, so leave those that have a commit hash to be matched by commit.
+    if get_commit_hash(version="", commit=name.commit):
+        # A label such as "latest" may be on every deployment. Skip those with a hash, which are matched by commit.
         has_commit_hash = Q(commit__iregex=f"^[0-9a-f]{{{SHORT_COMMIT_LENGTH},}}$")
         return has_label & ~has_commit_hash
     return has_label
@@ -211,8 +214,8 @@ def _has_other_commit(name: ReleaseName, candidate: _Candidate) -> bool:
     """Return True if both commits are known and differ."""
     if not name.commit or not candidate.commit:
         return False
-    name_hash = get_commit_hash("", name.commit)
-    candidate_hash = get_commit_hash("", candidate.commit)
+    name_hash = get_commit_hash(version="", commit=name.commit)
+    candidate_hash = get_commit_hash(version="", commit=candidate.commit)
     if candidate_hash and not name_hash:
         return False  # a placeholder such as "unknown" does not rule out a deployment that has a real hash
     return not is_same_commit(name.commit, candidate.commit)
@@ -231,7 +234,7 @@ def _select_matches(
         if _has_same_version(name, candidate) or _has_reference(name, candidate, environment_id)
     }
     same_commit: set[_Candidate] = set()
-    if not name.is_modified:
+    if not name.is_modified:  # a dirty working tree or a moved tag is not exactly the commit that it names
         same_commit = {candidate for candidate in candidates if _has_same_commit(name, candidate)}
     has_match_on_both = any(candidate in same_version for candidate in same_commit)
     if name.number and has_match_on_both:
@@ -250,33 +253,36 @@ def _has_same_version(name: ReleaseName, candidate: _Candidate) -> bool:
 
 
 def _has_same_commit(name: ReleaseName, candidate: _Candidate) -> bool:
-    """Return True if the name contains the candidate's commit or, if that is unknown, a hash from its version."""
+    """Return True if the release name refers to the candidate deployment's commit."""
     if candidate.commit:
         return name.has_commit(candidate.commit)
-    if candidate.name.is_modified:
+    # No commit was recorded, so look for a hash in the candidate's version, such as "build-1a2b3c4".
+    if candidate.name.is_modified:  # a dirty working tree or a moved tag makes that hash unreliable
         return False
     hashes = list(candidate.name.hashes)
     if not name.commit_hash:
-        # Two names may share a date or a timestamp, so digits alone count only against a known commit.
+        # An all-digit token may be a date that both names share, so trust it only if the name has a definite hash.
         hashes = [token for token in hashes if not token.isdecimal()]
     return any(name.has_commit(token) for token in hashes)
 
 
 def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
-    """Return True if the name identifies the candidate by its provider reference, immutable ID or alias."""
+    """Return True if the name is one of the hosting provider's identifiers for the deployment, or an alias of it."""
     deployment = candidate.deployment
     references = {text for text in (deployment.reference, deployment.immutable_id) if text}
     spellings = [name.text]
-    if name.has_fixed_label:
+    if name.has_fixed_label:  # unlike "latest" or a branch, it always means the same release
         references.update(deployment.aliases)
         spellings.append(name.label)
     if not any(spelling in references for spelling in spellings):
         return False
 
-    if name.has_same_label(candidate.name):  # the reference repeats the version, which may be a moving label
+    # A reference that merely repeats the version, such as "latest", identifies nothing more than the version does.
+    if name.has_same_label(candidate.name):
         return False
     if COUNTER_RE.fullmatch(name.label):
-        # Each environment has its own revision numbers, and a version that is also a plain number takes precedence.
+        # A number such as "v42" is a provider's revision counter, which is only meaningful within one environment.
+        # If the deployment's version is a plain number too, read the name as a version instead.
         is_local = environment_id is None or environment_id == deployment.environment_id
         has_numeric_version = bool(COUNTER_RE.fullmatch(candidate.name.label))
         return is_local and not has_numeric_version
@@ -284,8 +290,11 @@ def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUI
 
 
 def _differs_only_in_metadata(name: ReleaseName, candidate: _Candidate) -> bool:
-    """Return True if the versions are equal apart from build metadata, which does not name another commit."""
-    if name.is_modified or candidate.name.is_modified:
+    """Return True if the versions differ only in build metadata, as "1.2.0+45" and "1.2.0" do.
+
+    This is the fallback after matching by commit has failed, so a hash in the name must belong to a different commit.
+    """
+    if name.is_modified or candidate.name.is_modified:  # a dirty working tree or a moved tag
         return False
     contains_hash = any(not token.isdecimal() for token in name.hashes)  # digits alone may be a date
     names_other_commit = bool(candidate.commit) and contains_hash
@@ -293,11 +302,11 @@ def _differs_only_in_metadata(name: ReleaseName, candidate: _Candidate) -> bool:
 
 
 def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None, *, is_commit_known: bool) -> bool:
-    """Return True if the name may refer to a candidate that it does not identify for certain.
+    """Return True if the release name could mean this deployment, which is not one of its definite matches.
 
-    `is_commit_known` means that a certain match has already established the name's commit.
+    `is_commit_known` is True if one of the definite matches has a commit.
     """
-    if name.is_modified and _has_same_commit(name, candidate):
+    if name.is_modified and _has_same_commit(name, candidate):  # modified: a dirty working tree or a moved tag
         return True
     if name.has_same_label(candidate.name):
         is_local = environment_id is None or environment_id == candidate.deployment.environment_id
@@ -305,6 +314,7 @@ def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | 
             return True
         # A moving label such as "main" matches in another environment only if there is no commit to go by.
         return not name.commit_hash
+    # An equal version number is weak evidence, used only if the commits cannot be compared.
     can_compare_commits = is_commit_known and bool(candidate.commit)
     return name.has_same_number(candidate.name) and not can_compare_commits
 

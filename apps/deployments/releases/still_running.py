@@ -63,13 +63,16 @@ def _build_origin_subquery() -> Subquery:
 
 
 def get_rollback_origin(environment: Any, visibility: Visibility) -> RollbackOrigin | None:
-    """Return where the live release of an annotated environment was rolled back, or None if it was not."""
+    """Return where else the environment's live release was rolled back, or None if it was not.
+
+    `environment` must come from a queryset passed through `annotate_rollback_origin`.
+    """
     origin = environment.rollback_origin
     if origin is None or environment.archived_at:
         return None
     environment_id = UUID(origin["environment"])
     if not visibility.includes(Scope(environment.service_id, environment_id)):
-        return RollbackOrigin()
+        return RollbackOrigin()  # reveal that there was a rollback, but not where
     return RollbackOrigin(
         environment_id=environment_id,
         environment_name=origin["name"],
@@ -86,7 +89,10 @@ def list_warnings(environments: QuerySet[Environment], visibility: Visibility) -
 
 
 def group_warnings(environments: Iterable[Any], visibility: Visibility) -> list[StillRunningWarning]:
-    """Return one warning per release for annotated environments, listing production environments first."""
+    """Return one warning for each release that is still live after being rolled back in another environment.
+
+    `environments` must come from `annotate_rollback_origin`. Production environments are listed first.
+    """
     warnings: dict[UUID, StillRunningWarning] = {}
     for environment in sorted(environments, key=lambda environment: not environment.is_production):
         if origin := get_rollback_origin(environment, visibility):

@@ -68,9 +68,9 @@ class Verdict:
 
 
 def get_release_verdicts(release_ids: Iterable[UUID | None]) -> dict[UUID, list[Verdict]]:
-    """Return the verdicts by release ID, the latest rollback first, omitting releases without any. One query.
+    """Map release IDs to their verdicts (rolled back or known bad), latest rollback first. One query.
 
-    Use `Verdict.applies_to` to select those that apply in an environment.
+    Releases without any are omitted. Use `Verdict.applies_to` to select those that apply in an environment.
     """
     requested_ids = {release_id for release_id in release_ids if release_id}
     if not requested_ids:
@@ -98,9 +98,9 @@ def list_release_verdicts(deployment: Deployment) -> list[Verdict]:
 
 
 def get_deployment_verdicts(deployments: Sequence[Deployment]) -> dict[UUID, Verdict]:
-    """Map the ID of each deployment that must not be used to the most relevant verdict. One query.
+    """Map the ID of each unusable deployment to its verdict: rolled back or known bad. One query.
 
-    Its own marks come first, including that of a configuration-only rollback.
+    What happened to the deployment itself takes precedence over verdicts from other deployments of its release.
     """
     by_release = get_release_verdicts(deployment.release_id for deployment in deployments)
     verdicts = {}
@@ -109,7 +109,7 @@ def get_deployment_verdicts(deployments: Sequence[Deployment]) -> dict[UUID, Ver
         candidates = [verdict for verdict in release_verdicts if verdict.applies_to(deployment.environment_id)]
         if deployment.rolled_back_by:
             verdicts[deployment.pk] = Verdict(ROLLED_BACK, deployment, is_service_wide=False)
-        elif deployment.good is False:
+        elif deployment.good is False:  # marked as known bad; None means unmarked
             verdicts[deployment.pk] = Verdict(KNOWN_BAD, deployment, is_service_wide=True)
         elif candidates:
             verdicts[deployment.pk] = candidates[0]
@@ -122,7 +122,11 @@ def get_verdict(deployment: Deployment) -> Verdict | None:
 
 
 def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
-    """Return the verdicts that the marks on these deployments give their releases, the latest rollback first."""
+    """Return a verdict for each rolled-back deployment, latest first, and then for each one marked as known bad.
+
+    A configuration-only rollback, which kept the same release, gives no verdict.
+    """
+    # Precompiled caches each expression's SQL. The build IDs are the other builds of the commit that are blocked too.
     marked = (
         deployments.filter(Q(good=False) | ~Q(rolled_back_by=""))
         .annotate(
@@ -151,14 +155,16 @@ def build_has_verdict_filter() -> Q:
 
 def _build_has_verdict_condition() -> Q:
     """Match deployments that are rolled back or known bad: directly, through their release or through their commit."""
-    # The null check makes the condition false, rather than NULL, for a deployment without a mark.
+    # The deployment itself. `good` is nullable, so the null check keeps the condition from evaluating to SQL NULL.
     has_own_mark = Q(good=False, good__isnull=False) | ~Q(rolled_back_by="")
 
+    # Any deployment of the same release. A rollback counts if it is service-wide or in the same environment.
     applies_here = _build_service_wide_filter() | Q(environment=OuterRef("environment"))
     is_rolled_back = _build_rolled_back_filter() & applies_here
     same_release = Deployment.objects.filter(release=OuterRef("release"))
     has_release_verdict = Exists(same_release.filter(Q(good=False) | is_rolled_back))
 
+    # A deployment of another build of the same commit, if its verdict extends to this build.
     same_commit = Deployment.objects.filter(_build_same_commit_filter())
     this_release = Q(pk=OuterRef(OuterRef("release")))  # of the deployment being tested, two subqueries up
     is_rolled_back_build = is_rolled_back & Q(Exists(_select_rolled_back_builds().filter(this_release)))
@@ -173,7 +179,10 @@ def filter_service_wide_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet
 
 
 def select_live_release_rollbacks() -> QuerySet[Deployment]:
-    """Select the deployments whose service-wide rollback applies to the outer environment's live release."""
+    """Return a subquery, for use on Environment, of the rolled-back deployments that block its live release.
+
+    They are deployments of that release or of another build of its commit, whose rollback applies to the whole service.
+    """
     same_commit = Deployment.objects.filter(
         release__service=OuterRef("service"), release__commit=OuterRef("live__release__commit")
     )
@@ -184,23 +193,24 @@ def select_live_release_rollbacks() -> QuerySet[Deployment]:
 
 
 def clear_verdicts(deployment: Deployment, verdicts: Iterable[Verdict]) -> None:
-    """Stop the verdicts from applying to the deployment's release.
-
-    A verdict on another build of the same commit remains, and only exempts this release's image digest.
-    """
+    """Unblock the deployment's release by lifting these rolled-back and known-bad verdicts."""
     digest = deployment.release.image_digest if deployment.release else ""
     for verdict in verdicts:
         marked = Deployment.objects.filter(pk=verdict.deployment.pk)
         if verdict.deployment.release_id != deployment.release_id:
+            # The verdict is on another build of the same commit. Keep it, and exempt only this release's image.
             marked.update(exempt_builds=Func("exempt_builds", Value(digest), function="array_append"))
         elif verdict.kind == ROLLED_BACK:
             marked.update(rolled_back_by="")
         else:
-            marked.update(good=None)
+            marked.update(good=None)  # from known bad to unmarked
 
 
 def _select_other_builds() -> QuerySet[Release]:
-    """Select the other releases of the outer deployment's commit, unless they are exempt from its verdicts."""
+    """Return a subquery, for use on Deployment, of the other releases built from the deployment's commit.
+
+    It omits the images in the deployment's `exempt_builds`, which its rollback or known-bad mark does not block.
+    """
     outer_deployment = Deployment.objects.filter(pk=OuterRef(OuterRef("pk")))
     # Wrap the release's digest in a one-element array, which the `contains` lookup needs.
     digests = Func(OuterRef("image_digest"), template="ARRAY[%(expressions)s]", output_field=ArrayField(CharField()))
@@ -216,11 +226,12 @@ def _build_may_be_same_image_filter() -> Q:
 
 
 def _select_rolled_back_builds() -> QuerySet[Release]:
-    """Select the other builds of the outer deployment's commit to which its rollback applies.
+    """Return a subquery of the other builds of a deployment's commit that its rollback also blocks.
 
-    A rollback to another commit blames the code, and so every build. A rollback within the commit applies only to
-    builds that may be the same image. It never applies to its own target.
+    If it was rolled back to another commit, the code was faulty and every build is blocked. If to the same commit, only
+    builds that may be the same image are. The rollback's target is never blocked.
     """
+    # Within `target`, a single OuterRef is the candidate build and a double one is the rolled-back deployment.
     target = Deployment.objects.filter(pk=OuterRef(OuterRef("rolled_back_to")))
     is_target = Exists(target.filter(release=OuterRef("pk")))
     is_code_fault = ~Exists(target.filter(release__commit=OuterRef("commit")))
@@ -247,18 +258,18 @@ def _build_rolled_back_filter() -> Q:
 
 
 def _build_service_wide_filter() -> Q:
-    """Match deployments whose rollback applies in every environment of the service.
+    """Match deployments whose rollback blocks their release in every environment of the service.
 
-    That is any rollback in production, and a rollback for an incident elsewhere if what it blames has never served
-    production. A rollback to the same commit blames only the build, and any other blames the code.
+    A production rollback always does. Any other does only if it was for an incident and the faulty build or commit has
+    never been live in production. Rolling back to the same commit means that only the build was faulty.
     """
     in_production = ~non_production_filter("environment__")
     served = Deployment.objects.filter(in_production, served_at__isnull=False).exclude(confirmed=False)
     is_build_fault = Exists(Deployment.objects.filter(_build_same_commit_filter(), pk=OuterRef("rolled_back_to")))
-    has_release_served = Exists(served.filter(release=OuterRef("release")))
-    has_code_served = Exists(served.filter(_build_same_commit_filter()))
-    is_unreleased = Q(~has_release_served) & (Q(is_build_fault) | Q(~has_code_served))
-    return in_production | (Q(rolled_back_for_incident=True) & is_unreleased)
+    build_reached_production = Exists(served.filter(release=OuterRef("release")))
+    commit_reached_production = Exists(served.filter(_build_same_commit_filter()))
+    is_fault_unreleased = Q(~build_reached_production) & (Q(is_build_fault) | Q(~commit_reached_production))
+    return in_production | (Q(rolled_back_for_incident=True) & is_fault_unreleased)
 
 
 def _build_same_commit_filter() -> Q:
