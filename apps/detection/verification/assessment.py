@@ -80,7 +80,10 @@ class SourceSamples:
     progress: float
 
     def assess(self) -> Assessment:
-        """Return the source's status. Before the window ends, only a failure or another version is meaningful."""
+        """Return the source's status, with a description of its measurements and the reason for the status.
+
+        Until the observation window ends, only the FAILED and OTHER_VERSION statuses are meaningful.
+        """
         label = "Public URL" if self.source == PUBLIC_URL_SOURCE else f"{self.source.capitalize()} connection"
         finding = self._find_status()
         figures = " ".join(filter(None, self._describe_figures(finding.status)))
@@ -93,6 +96,7 @@ class SourceSamples:
         if self._count_problems(SampleProblem.OTHER_VERSION) >= len(self.samples) / 2:
             return Finding(Status.OTHER_VERSION, self._describe_problem(SampleProblem.OTHER_VERSION))
         if self._may_reject_every_release() and self.errors.percent > self.threshold_percent:
+            # Mostly 4xx responses and no baseline: the URL may simply need a sign-in or not exist.
             advice = "No earlier release is known to have accepted these requests, so check the URL."
             return Finding(Status.IN_DOUBT, f"{self._describe_last_failure()} {advice}")
 
@@ -116,7 +120,8 @@ class SourceSamples:
     def _assess_gaps(self) -> Finding:
         """Explain why the usable samples do not cover the window."""
         if self._count_problems(SampleProblem.SOURCE_ERROR):
-            # A connection sees real traffic, so requests to the public URL cannot stand in for it.
+            # NO_EVIDENCE lets another source pass the release, whereas IN_DOUBT prevents a pass. A monitoring
+            # connection measures real traffic, so probes of the public URL cannot make up for its failure.
             status = Status.NO_EVIDENCE if self.source == PUBLIC_URL_SOURCE else Status.IN_DOUBT
             return Finding(status, self._describe_problem(SampleProblem.SOURCE_ERROR))
         if self._count_problems(SampleProblem.NO_DATA):

@@ -46,7 +46,10 @@ def find_previous_period(period: LivePeriod) -> LivePeriod | None:
 
 
 def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
-    """Return the previous release's samples or, if it was failing or is unmeasured, the last verified release's."""
+    """Return the samples to compare a new release with.
+
+    They come from the previous release or, if that was faulty or has no samples, from the last verified release.
+    """
     previous = find_previous_period(period)
     if previous is None:
         return Baseline()
@@ -60,7 +63,8 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
         samples = _load_observed_samples(observations.filter(live_period=previous).first(), period, now)
         connection_samples = [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE]
         url_sample_count = len(samples) - len(connection_samples)
-        # For the public URL, prefer the latest probe rounds to the observation if there are enough of them.
+        # The public URL has two sets of samples: the release's own verification, and its last synthetic checks
+        # (`probe_samples`). Prefer the latter if there are enough of them.
         if len(probe_samples) >= min(MIN_PROBE_ROUNDS, url_sample_count):
             samples = probe_samples + connection_samples
         if samples:
@@ -101,6 +105,7 @@ def began_during_outage(period: LivePeriod) -> bool:
 
 def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample], threshold: float) -> bool | None:
     """Return whether the release failed verification or exceeded the error threshold, or None if that is unknown."""
+    # A failed verification counts only if the release was rolled back or is still excluded as a rollback target.
     if deployment.verification_state == VerificationState.FAILED and _is_discredited(deployment):
         return True
     if not probe_samples:
@@ -111,8 +116,8 @@ def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample]
 def _exceeds_threshold(samples: Sequence[VerificationSample], threshold: float) -> bool:
     """Return True if the error rate is significantly above `threshold`, which is a percentage."""
     errors = count_errors(samples)
-    comparison = statistics.compare_errors(errors, None, threshold_percent=threshold)
-    # This decides when there are too few rounds for the significance test.
+    comparison = statistics.compare_errors(errors, baseline=None, threshold_percent=threshold)
+    # With few samples, even a total outage is not statistically significant, so also accept a majority of failures.
     most_requests_failed = errors.percent > 50 and errors.percent > threshold
     return comparison.exceeds_threshold or most_requests_failed
 
@@ -120,7 +125,7 @@ def _exceeds_threshold(samples: Sequence[VerificationSample], threshold: float) 
 def _is_discredited(deployment: Deployment) -> bool:
     """Return True if the deployment was rolled back, or other evidence excludes it as a rollback target.
 
-    As for rollback targets, `good` in a registration overrides no evidence.
+    This applies even if the deployment was registered as known good.
     """
     return bool(deployment.rolled_back_by) or get_eligibility(deployment).is_excluded
 
@@ -136,6 +141,7 @@ def _drop_outdated(samples: list[VerificationSample], period: LivePeriod, now: d
 def _load_probe_samples(previous: LivePeriod, period: LivePeriod) -> list[VerificationSample]:
     """Return the previous release's last probe rounds, without any that the new release may have answered."""
     deployed_at = period.deployment.deployed_at
+    # A release that was deployed shortly before it was detected as live may have served requests in between.
     may_have_served_early = period.started_at - MAX_ROLLOUT_DURATION < deployed_at < period.started_at
     until = deployed_at if may_have_served_early else period.started_at
     since = max(previous.started_at, until - PROBE_HISTORY)
@@ -155,7 +161,10 @@ def _load_probe_samples(previous: LivePeriod, period: LivePeriod) -> list[Verifi
 def _load_observed_samples(
     observation: ReleaseObservation | None, period: LivePeriod, now: datetime
 ) -> list[VerificationSample]:
-    """Return an observation's measurements, except those of a source that was failing or of another URL."""
+    """Return the observation's samples that can serve as a baseline.
+
+    This omits the samples of a former public URL, and of any source whose error rate exceeded the threshold.
+    """
     if observation is None:
         return []
     measurements = observation.samples.filter(is_baseline=False, problem="").order_by("measured_at")

@@ -16,7 +16,7 @@ EXPLAINED_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 
 
 def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list[VerificationSample]]:
-    """Map the IDs of deployments that did not pass to each connection's last unusable sample. At most one query."""
+    """Map each unverified deployment's ID to the last error sample of each monitoring connection. At most one query."""
     deployment_ids = [deployment.pk for deployment in deployments if deployment.verification_state in EXPLAINED_STATES]
     # Select each deployment's latest observation whose result matches its current verification state.
     observations = (

@@ -29,7 +29,10 @@ class IncidentContext:
 
     @property
     def may_explain_failure(self) -> bool:
-        """Whether a failure may come from an outage that the release did not cause."""
+        """Whether a failure may come from an incident that began before the release.
+
+        This is ruled out if the previous release is known to have been healthy, or itself failed verification.
+        """
         if not self.has_earlier_incident or self.follows_failed_release:
             return False
         return self.previous_was_failing is None or self.previous_was_failing
@@ -75,7 +78,7 @@ def decide(evidence: Evidence, now: datetime) -> Verification:
     is_in_doubt = Status.IN_DOUBT in statuses or measured_other_release
     if Status.PASSED not in statuses or is_in_doubt:
         return Verification(VerificationState.INCONCLUSIVE, f"Not enough evidence after {elapsed}. {figures}")
-    if incidents.has_unmeasured_incident:
+    if incidents.has_unmeasured_incident:  # the samples may not reflect the problem behind the incident
         cause = "An incident was open during the window. Resolve it to observe the release again."
         return Verification(VerificationState.INCONCLUSIVE, f"{cause} {figures}")
     return Verification(VerificationState.VERIFIED, f"No regression found in {elapsed}. {figures}")

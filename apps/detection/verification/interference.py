@@ -25,15 +25,15 @@ from apps.rollbacks.states import EXCLUSIVE_STATES
 
 
 def find_blocker(environment: Environment, now: datetime) -> str:
-    """Return what must end before a window can start, as a noun phrase, or an empty string.
+    """Return what must end before a release can be observed, such as "the rollback", or "" if there is nothing.
 
-    It names no run or maintenance, because not everyone who may see the release may see those.
+    The rollback or maintenance is not identified, because some viewers of the release may not be allowed to see it.
     """
-    if environment.desired:
+    if environment.desired:  # the host is still switching to this release
         return f"the rollout of {environment.desired}"
     if _has_traffic_split(environment):
         return "the traffic split"
-    # This includes maintenance mode, which a run must turn off before it finishes or only monitors.
+    # An active rollback blocks until it has made all its changes, which includes turning off maintenance mode.
     for run in Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES):
         if not is_only_monitoring(run):
             return "the rollback"
@@ -44,12 +44,12 @@ def find_blocker(environment: Environment, now: datetime) -> str:
 
 def _has_traffic_split(environment: Environment) -> bool:
     """Return True if the hosting provider serves several releases, split by percentage or by URL."""
-    shares = environment.host_report.get("shares") or {}
-    references_by_url = environment.host_report.get("addresses") or {}
-    serving = {reference for reference, percent in shares.items() if percent}
-    if not serving:
-        serving = set(references_by_url.values())
-    return len(serving) > 1 and get_hosting_connection(environment) is not None
+    percent_by_release = environment.host_report.get("shares") or {}
+    release_by_url = environment.host_report.get("addresses") or {}
+    serving_releases = {release for release, percent in percent_by_release.items() if percent}
+    if not serving_releases:
+        serving_releases = set(release_by_url.values())
+    return len(serving_releases) > 1 and get_hosting_connection(environment) is not None
 
 
 def has_new_url(observation: ReleaseObservation, window: Window, now: datetime) -> bool:

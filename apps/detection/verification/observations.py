@@ -51,7 +51,7 @@ def start(deployment: Deployment, now: datetime) -> bool:
     if is_observed or deployment.verification_state != VerificationState.PENDING:
         return False
     period = environment.live_periods.filter(deployment=deployment, ended_at=None).first()
-    if period is None:
+    if period is None:  # the deployment is not live, so there is nothing to observe
         _store_on_deployment(deployment, _build_inconclusive(NOT_OBSERVED_REASON))
         return True
     observation = ReleaseObservation.objects.create(
@@ -66,9 +66,10 @@ def start(deployment: Deployment, now: datetime) -> bool:
 def advance(
     claimed: ReleaseObservation, samples: Sequence[VerificationSample], now: datetime, *, defer_failure: bool = False
 ) -> Verification | None:
-    """Store the samples and the verdict at `now`, and schedule the next check. Return None if the claim was lost.
+    """Store the samples and the verdict at `now`, and schedule the next check.
 
-    With `defer_failure`, a failure is returned but not stored, and the claim is kept.
+    Return None if the observation has finished, or another worker has claimed it by changing `next_check_at`.
+    With `defer_failure`, a failed verdict is returned but not stored, so that the caller can confirm it and call again.
     """
     observation = _lock(claimed)
     if observation is None or observation.next_check_at != claimed.next_check_at:
@@ -83,7 +84,7 @@ def advance(
 
 @transaction.atomic
 def add_metric_samples(claimed: ReleaseObservation, samples: Sequence[VerificationSample], now: datetime) -> None:
-    """Store a reading of the connections and schedule the next, unless the claim was lost or the window restarted."""
+    """Store monitoring samples and schedule the next reading, unless the observation changed since it was claimed."""
     unchanged = ReleaseObservation.objects.filter(
         pk=claimed.pk, finished_at=None, started_at=claimed.started_at, next_metrics_at=claimed.next_metrics_at
     )
@@ -96,7 +97,7 @@ def add_metric_samples(claimed: ReleaseObservation, samples: Sequence[Verificati
 
 @transaction.atomic
 def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: datetime) -> Verification:
-    """Reach and store the verdict on recorded samples, as if they had been taken from the start of the period.
+    """Verify a release from previously recorded samples, and store the verdict that a live observation would reach.
 
     Nobody is notified of a failure. If there is no verdict by `now`, the workers continue the observation.
     """
@@ -123,7 +124,7 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
         # A live observation could have failed early, so find the first moment at which there was a verdict.
         decided_at = _find_first_verdict_time(evidence) or decided_at
         verdict = decision.decide(evidence, decided_at)
-    if verdict.state == VerificationState.PENDING and period.ended_at:
+    if verdict.state == VerificationState.PENDING and period.ended_at:  # replaced before the window ended
         verdict = decision.decide_after_replacement(evidence, decided_at)
 
     if verdict.state == VerificationState.PENDING:
@@ -210,7 +211,7 @@ def _evaluate_complete(observation: ReleaseObservation, window: Window, now: dat
     if observation.next_metrics_at and now < window.end + MAX_METRICS_DELAY:
         return Verification(VerificationState.PENDING, "Waiting for the last metrics.")
     verdict = decision.decide(_load_evidence(observation, window), now)
-    live_problem = observation.live_period.environment.live_problem
+    live_problem = observation.live_period.environment.live_problem  # the hosting provider's description of a fault
     if verdict.state == VerificationState.VERIFIED and live_problem:
         return _build_inconclusive(f"The host reports a fault: {live_problem.rstrip('.')}. {verdict.reason}")
     return verdict
@@ -234,9 +235,10 @@ def _start_window(observation: ReleaseObservation, now: datetime) -> Window:
 
 
 def _resize_window(observation: ReleaseObservation, environment: Environment, now: datetime) -> Window | None:
-    """Apply a changed `verification_minutes`. A window that has already run for longer ends now.
+    """Adjust the window to the environment's current `verification_minutes`, but never end it in the past.
 
-    A much shorter window needs denser samples, so it is discarded unless the existing ones give a verdict.
+    A much shorter window needs more frequent samples. Unless the existing ones already give a verdict, it is
+    discarded and None is returned, so that the observation restarts.
     """
     window = observation.window
     if window is None or now >= window.end:
@@ -324,7 +326,8 @@ def _finish(observation: ReleaseObservation, verdict: Verification, now: datetim
     period = observation.live_period
     deployment = period.deployment
     deployment.environment = period.environment
-    # A deployment that went live again is queued for a new observation, which only a pass makes unnecessary.
+    # If the deployment was replaced and is now live again, it awaits a new observation. Leave it pending for that,
+    # unless this observation has verified it.
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
     if verdict.state == VerificationState.VERIFIED or not is_live_again:
         _store_on_deployment(deployment, verdict)
@@ -335,7 +338,7 @@ def _finish(observation: ReleaseObservation, verdict: Verification, now: datetim
 
 
 def _store_on_deployment(deployment: Deployment, verdict: Verification) -> None:
-    """Store the verdict. Only a pass overrides an earlier failure; missing data does not."""
+    """Store the verdict on the deployment. An inconclusive verdict does not replace an earlier failure."""
     if verdict.state == VerificationState.INCONCLUSIVE:
         verdict = _find_standing_failure(deployment) or verdict
     if deployment.verification_state != verdict.state or deployment.verification_reason != verdict.reason:
@@ -345,6 +348,7 @@ def _store_on_deployment(deployment: Deployment, verdict: Verification) -> None:
 
 
 def _find_standing_failure(deployment: Deployment) -> Verification | None:
+    """Return the deployment's latest conclusive verdict if it is a failure, otherwise None."""
     conclusive = ReleaseObservation.objects.filter(
         live_period__deployment=deployment, state__in=[VerificationState.VERIFIED, VerificationState.FAILED]
     )

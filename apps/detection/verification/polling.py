@@ -65,7 +65,7 @@ def check_due_releases() -> int:
 
 
 def read_due_metrics() -> int:
-    """Read the connections of the observations that are due, and return the number of observations."""
+    """Fetch monitoring metrics in parallel for the release observations that are due. Return how many were stored."""
     now = database_now()
     claimed = _claim(get_due_readings(now), "next_metrics_at", now + METRICS_LEASE)
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
@@ -136,7 +136,7 @@ def _run_samplers(samplers: Sequence[Callable[[], VerificationSample]]) -> Sampl
     try:
         return [sampler() for sampler in samplers]
     finally:
-        connections.close_all()  # a request through a runner uses the database
+        connections.close_all()  # this thread opens a database connection if a request is relayed by a runner
 
 
 def _store_check(pending: PendingSamples, now: datetime) -> None:

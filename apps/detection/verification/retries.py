@@ -22,7 +22,7 @@ RETRY_EVENT_KINDS = {*ENVIRONMENT_EVENT_KINDS, *INCIDENT_EVENT_KINDS, deployment
 
 
 def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
-    """Queue inconclusive live releases after their environment is changed or restored, or an incident ends there."""
+    """Retry inconclusive verifications after an environment is changed or restored, or an incident in it ends."""
     if kind not in RETRY_EVENT_KINDS:
         return
     environments = _filter_environments(Event.objects.get(pk=event_id))
@@ -31,17 +31,21 @@ def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: ob
 
 
 def _filter_environments(event: Event) -> QuerySet[Environment]:
-    """Return the environments that an event concerns, except those where its incident's suspect is still live."""
+    """Return the environments in which an event calls for another verification attempt.
+
+    An incident event excludes those that still run the deployment suspected of causing the incident.
+    """
     if event.kind in ENVIRONMENT_EVENT_KINDS:
         return Environment.objects.filter(pk=event.subject_id)
     if event.kind == deployment_events.SERVICE_RESTORED.name:
         return Environment.objects.filter(service=UUID(event.subject_id))
-    assert event.incident_id is not None  # the incident events are on its timeline
-    # An unattended drill must not change a release's verdict. `drill` is a reverse relation from a higher app.
+    assert event.incident_id is not None  # all remaining kinds are incident events
+    # Skip the incidents of scheduled drills, which must not change a release's verdict.
+    # `drill` is a reverse relation that another app defines.
     incident = Incident.objects.filter(pk=event.incident_id, drill__schedule=None).first()
     if incident is None:
         return Environment.objects.none()
-    if event.kind in SCOPE_EVENT_KINDS:
+    if event.kind in SCOPE_EVENT_KINDS:  # one environment recovered or was removed from the incident
         return Environment.objects.filter(pk=event.subject_id).exclude(live=incident.suspect_id)
     additional_ids = AffectedEnvironment.objects.filter(incident=incident).values("environment")
     affected = Environment.objects.filter(Q(pk=incident.environment_id) | Q(pk__in=additional_ids))

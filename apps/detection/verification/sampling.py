@@ -35,9 +35,9 @@ MAX_CLOCK_SKEW = timedelta(seconds=5)
 def sample_public_url(
     environment: Environment, deployment: Deployment, window: Window, now: datetime
 ) -> VerificationSample:
-    """Send probe rounds one after another and sum them. Runs no query.
+    """Probe the public URL repeatedly and combine the results into one sample. Runs no query.
 
-    Each round has the external probe's requests, so that its latency is comparable with the probe's history.
+    Each round requests the same URLs as the regular synthetic check, so that their latencies are comparable.
     """
     urls = http.list_probe_urls(environment)
     deadline = time.monotonic() + MAX_SAMPLE_SECONDS
@@ -47,7 +47,7 @@ def sample_public_url(
         results = http.probe_urls(urls)
         final_results = _follow_redirects(results)
         unusable = _find_unusable_round(environment, deployment, results, now)
-        if unusable is None and not final_results:
+        if unusable is None and not final_results:  # every response was a redirect that led to no usable page
             unusable = _build_unusable_sample(SampleProblem.NO_DATA, f"{results[0].summary}. {REDIRECT_ADVICE}", now)
         if unusable:
             has_usable_rounds = sample.requests > 0
@@ -67,8 +67,8 @@ def sample_public_url(
 def _follow_redirects(results: list[http.ProbeResult]) -> list[http.ProbeResult]:
     """Replace each redirect with the page that it leads to on the same origin, or drop it.
 
-    A proxy can redirect without reaching the release, so a redirect is no evidence. Neither is a 4xx after one: the
-    baseline's synthetic checks do not follow redirects, so they cannot show whether it is new.
+    A proxy can redirect without reaching the release, so a redirect says nothing about its health. A 4xx response
+    after a redirect is dropped too: the baseline was measured without following redirects, so it may not be new.
     """
     final_results = [result for result in results if not _is_redirect(result)]
     for _ in range(MAX_REDIRECTS):
@@ -124,7 +124,8 @@ def _find_unusable_round(
     for result in results:
         if result.is_blocked or not result.dns_resolved:
             return _build_unusable_sample(SampleProblem.SOURCE_ERROR, result.error, now)
-        if result.response and result.response.status == HTTPStatus.TOO_MANY_REQUESTS:  # caused by these requests
+        # Our own probes can trigger a rate limit, so it says nothing about the release.
+        if result.response and result.response.status == HTTPStatus.TOO_MANY_REQUESTS:
             return _build_unusable_sample(SampleProblem.NO_DATA, f"{result.summary}.", now)
     version = _read_served_version(environment, results)
     if version and not served_version.matches_deployment(version, deployment):
@@ -221,6 +222,7 @@ def _build_metric_sample(results: dict[str, CheckResult], window: Window, now: d
 
     sample = VerificationSample(measured_at=now, latency_ms=latency.value if latency else None)
     if error_rate and error_rate.value is not None and error_rate.samples:
+        # `value` is the percentage of failed requests, and `samples` is the number of requests.
         sample.requests = max(error_rate.samples, 0)
         failed_fraction = min(max(error_rate.value / 100, 0.0), 1.0)
         sample.failures = round(failed_fraction * sample.requests)

@@ -15,7 +15,10 @@ from apps.timeline.models import Event
 
 
 def find_last_change(environment: Environment, sources: Collection[str], now: datetime) -> datetime | None:
-    """Return when one of the sources last changed: the public URL or its version endpoint, or a role's connection."""
+    """Return when the configuration of one of the data sources last changed, according to the audit log.
+
+    A source is either the public URL, including its version endpoint, or the role of a monitoring connection.
+    """
     changes = Q(
         subject_kind="environment",
         subject_id=str(environment.pk),

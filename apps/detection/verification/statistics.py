@@ -117,15 +117,19 @@ def compare_series(
     """Test whether `observed` is higher than `baseline`. Both are in time order; `min_increase` is in their unit.
 
     Consecutive samples are correlated, so the test runs on the medians of consecutive batches. Sampling more often
-    therefore cannot make a short spike significant, and an early look needs half of the window. An old baseline also
-    differs by load and time of day, so a regression against it needs the whole window and stronger evidence.
+    therefore cannot make a short spike significant. The number of batches grows with `progress`, the elapsed fraction
+    of the observation window, so no result is possible before half of the window has passed.
+
+    An old baseline also differs by load and time of day, so it requires the whole window and stricter criteria.
     """
     is_final = progress >= FINAL
     criteria = FINAL_SERIES_CRITERIA if is_final else EARLY_SERIES_CRITERIA
     elapsed_batches = math.floor(OBSERVED_BATCHES * min(progress, FINAL))
     observed_batches = _compute_batch_medians(observed, elapsed_batches)
     baseline_batches = _compute_batch_medians(baseline, BASELINE_BATCHES)
+    # The lowest p-value that the test can produce with this many batches.
     smallest_p_value = _get_smallest_p_value(len(observed_batches), len(baseline_batches))
+
     outcome = Outcome.INSUFFICIENT_DATA
     p_value = None
     has_enough_batches = smallest_p_value <= criteria.significance_level
@@ -133,14 +137,14 @@ def compare_series(
     if has_enough_batches and may_decide_now:
         p_value = compute_mann_whitney_p(observed_batches, baseline_batches)
         effect = Effect(median(observed), median(baseline), min_increase)
-        is_suspect = effect.meets(criteria) and p_value <= criteria.significance_level
-        # A short series cannot reach the stricter level, so complete separation is enough.
+        is_significant = effect.meets(criteria) and p_value <= criteria.significance_level
+        # A short series cannot reach the stricter level, so accept the lowest p-value that it can reach.
         strict_level = max(OLD_BASELINE_CRITERIA.significance_level, smallest_p_value)
-        is_strong = effect.meets(OLD_BASELINE_CRITERIA) and p_value <= strict_level
-        is_confirmed = is_baseline_recent or is_strong
-        if is_suspect and is_confirmed:
+        meets_strict_criteria = effect.meets(OLD_BASELINE_CRITERIA) and p_value <= strict_level
+        is_confirmed = is_baseline_recent or meets_strict_criteria
+        if is_significant and is_confirmed:
             outcome = Outcome.REGRESSION
-        elif is_final and not is_suspect:
+        elif is_final and not is_significant:
             outcome = Outcome.NO_REGRESSION
     return SeriesComparison(
         outcome=outcome,
@@ -157,7 +161,8 @@ def compare_errors(
 ) -> ErrorComparison:
     """Test the error rate against the threshold (binomial test) and the baseline (Fisher's exact test).
 
-    A rate above the threshold never passes: if it is not significant, the data is insufficient.
+    `progress` is the elapsed fraction of the observation window. A pass requires the whole window and a rate within
+    the threshold. A higher rate that is not statistically significant counts as insufficient data.
     """
     is_final = progress >= FINAL
     criteria = FINAL_ERROR_CRITERIA if is_final else EARLY_ERROR_CRITERIA
@@ -188,7 +193,7 @@ def compute_upper_bound_percent(counts: ErrorCounts) -> float:
 def compute_mann_whitney_p(observed: Sequence[float], baseline: Sequence[float]) -> float:
     """Return the exact one-sided p-value for `observed` being higher, with midranks for ties. For short series."""
     pooled = sorted([*observed, *baseline])
-    # Doubled, so that midranks are integers.
+    # Tied values share their average rank. Adding both ends of the tie gives twice that, which is always an integer.
     ranks = {value: bisect_left(pooled, value) + bisect_right(pooled, value) for value in pooled}
     observed_sum = sum(ranks[value] for value in observed)
     pooled_ranks = tuple(ranks[value] for value in pooled)
@@ -241,16 +246,20 @@ def _exceeds_baseline(observed: ErrorCounts, baseline: ErrorCounts, criteria: Cr
     counts = _to_independent_counts(observed)
     if counts.failures < MIN_FAILURES:
         return False
-    if not Effect(observed.percent, baseline.percent, MIN_ERROR_INCREASE_PERCENT).meets(criteria):
+    increase = Effect(value=observed.percent, baseline=baseline.percent, min_increase=MIN_ERROR_INCREASE_PERCENT)
+    if not increase.meets(criteria):
         return False
-    # Failures in one round were counted once, so scale the baseline down by the same factor.
+    # `counts` treats all failures of one probe round as a single failure. Scale the baseline down by the same factor.
     cluster_size = observed.failures / counts.failures
     p_value = compute_fisher_p(counts, _divide_counts(baseline, cluster_size))
     return p_value <= criteria.significance_level
 
 
 def _to_independent_counts(counts: ErrorCounts) -> ErrorCounts:
-    """Count the failures of one round once, keeping the rate: one dropped connection can fail all of its requests."""
+    """Scale both counts down so that each failed probe round counts as one failure. The error rate stays the same.
+
+    The failures of a round are not independent, because one dropped connection can fail all of its requests.
+    """
     if not counts.failures or not counts.failed_rounds:
         return counts
     return _divide_counts(counts, counts.failures / counts.failed_rounds)
@@ -267,6 +276,7 @@ def _get_smallest_p_value(observed_count: int, baseline_count: int) -> float:
 
 
 def _compute_batch_medians(values: Sequence[float], max_batches: int) -> list[float]:
+    """Split the values into at most `max_batches` consecutive batches of similar size, and return their medians."""
     batch_count = min(len(values), max_batches)
     if batch_count <= 0:
         return []
