@@ -35,10 +35,10 @@ EDITOR_ACTION = "changed the monitored environment or connection"
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
     """Return the people who could have caused a trigger to be met: person id → action, such as “filed a report”."""
-    first_breach_at = trigger_state.since or trigger_state.at
-    # Allow for the reading being taken shortly before it is stored.
-    breach_start = first_breach_at - MAX_READING_GAP
-    reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("entered_by", flat=True)
+    first_breach_stored_at = trigger_state.since or trigger_state.at
+    # The first reading in breach was taken shortly before it was stored, so it may have counted earlier reports.
+    counted_at = first_breach_stored_at - MAX_READING_GAP
+    reporter_ids = get_counted_reports(watch.environment, trigger, counted_at).values_list("entered_by", flat=True)
     editor_ids = _list_trigger_editors(watch.environment, trigger)
     involved = _first_action_by_person({"filed a user report": reporter_ids, EDITOR_ACTION: editor_ids})
     return {**find_watch_authors(watch), **involved}
@@ -85,7 +85,7 @@ def _list_trigger_editors(environment: Environment, trigger: Trigger) -> Iterabl
     """
     if trigger.signal in {"critical_reports", "user_reports"}:
         return []
-    connection_role, _, _operation = trigger.use.partition(".")
+    connection_role, _, _check_name = trigger.use.partition(".")  # `use` is "<connection role>.<check>"
     return _list_recent_editors(environment, [connection_role])
 
 

@@ -104,7 +104,10 @@ def escalate(incident: Incident, *, description: str, severity: str, externally_
 
 
 def upsert_detection(incident: Incident, description: str, severity: str) -> bool:
-    """Store one detection per incident. Return True if it is new or more severe, which pages on-call."""
+    """Record what detected the incident, replacing an existing record only if `severity` is more severe.
+
+    Return True if the record was created or replaced, either of which pages on-call.
+    """
     detection, created = IncidentDetection.objects.get_or_create(
         organisation_id=incident.organisation_id,
         incident=incident,
@@ -117,5 +120,6 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> boo
         detection.description = description[:MAX_DESCRIPTION_LENGTH]
         detection.raised_at = database_now()  # only recently raised alarms page on-call
         detection.save(update_fields=["severity", "description", "raised_at"])
+    # `told` is the event's legacy key for the description.
     record_event(events.ALARM_RAISED, detection, by=SYSTEM, incident=incident, told=description)
     return True

@@ -65,10 +65,10 @@ def register_failure_notifier(notifier: FailureNotifier) -> None:
 
 @transaction.atomic
 def handle_failure(deployment: Deployment) -> None:
-    """Queue the notifications, and make the environment's watches due so that a pre-approved rollback starts.
+    """Queue notifications of a failed verification, and schedule the environment's trigger monitors (watches) now.
 
-    Call it in the transaction that stores the verdict and its event. It only writes rows that workers pick up, so a
-    crash cannot separate the response from the verdict. Idempotent.
+    A watch then starts any pre-approved rollback. Call this in the transaction that stores the failure: it only writes
+    rows for workers to pick up, so the failure and the follow-up work commit together. Idempotent.
     """
     failure = find_failure(deployment)
     if failure is None:
@@ -76,13 +76,13 @@ def handle_failure(deployment: Deployment) -> None:
     notify = _notifier.get()
     notify(failure)
     watches = Watch.objects.filter(environment=deployment.environment_id, ended_at=None)
-    # Skip locked watches rather than wait. They see the verdict at their next regular poll.
+    # Skip locked watches rather than wait. They see the failure at their next regular poll.
     unlocked_watches = watches.order_by().select_for_update(skip_locked=True, no_key=True)
     Watch.objects.filter(pk__in=unlocked_watches.values("pk")).update(next_check_at=Now())
 
 
 def find_failure(deployment: Deployment) -> VerificationFailure | None:
-    """Return the deployment's latest failure, if that is still its verdict. Otherwise it runs no query."""
+    """Return the deployment's latest verification failure, or None (without a query) unless its state is failed."""
     if deployment.verification_state != VerificationState.FAILED:
         return None
     event = filter_events(deployment, events.VERIFICATION_FAILED).order_by("-occurred_at").first()
@@ -104,11 +104,11 @@ def resolve_failure_target(environment: Environment, incident: Incident, *, allo
     The target must predate the incident, unless it was deployed and verified while the incident was open. Queries the
     hosting provider, and raises like `resolve_target`.
     """
-    target = resolve_target(environment, None, allow_unverified=allow_unverified)
-    is_verified = target.verification_state == VerificationState.VERIFIED
-    if is_verified and target.deployed_at > incident.declared_at:
-        return target
-    return resolve_target(environment, None, before=incident.started_at, allow_unverified=allow_unverified)
+    latest_target = resolve_target(environment, text=None, allow_unverified=allow_unverified)
+    is_verified = latest_target.verification_state == VerificationState.VERIFIED
+    if is_verified and latest_target.deployed_at > incident.declared_at:
+        return latest_target
+    return resolve_target(environment, text=None, before=incident.started_at, allow_unverified=allow_unverified)
 
 
 def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:

@@ -22,7 +22,7 @@ from apps.detection import one_click_rollback
 
 @require_GET
 def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
-    """The page that notifications link to: the figures, and the rollback while the release is live."""
+    """Show a deployment's failed verification, and offer a rollback while it is live. Notifications link here."""
     deployment = _get_deployment_or_404(request, deployment_id)
     may_see_releases(request.person, deployment).raise_if_denied()
     context = {

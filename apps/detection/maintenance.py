@@ -15,6 +15,7 @@ MAINTENANCE = "status_component__maintenance_links__maintenance"  # reverse rela
 
 def find_maintenance(environment_ids: Collection[UUID], now: datetime) -> dict[UUID, str]:
     """Return the title of the maintenance in progress, for those of the environments that have one."""
+    # MAINTENANCE is the lookup path to the scheduled maintenance. If several overlap, the last one to end wins.
     environments = Environment.objects.filter(pk__in=environment_ids).annotate(
         title=F(f"{MAINTENANCE}__title"),
         starts_at=F(f"{MAINTENANCE}__starts_at"),

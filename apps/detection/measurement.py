@@ -36,7 +36,8 @@ DEFAULT_REPORT_WINDOW_MINUTES = 60.0  # the same, for user reports
 def read_metric(environment: Environment, trigger: Trigger, history: MetricHistory | None = None) -> MetricReading:
     """Take one reading of a trigger's metric. Source failures are returned in the reading, never raised.
 
-    A relative trigger needs the `history` of its last reading. Calls providers, so call it outside a transaction.
+    A threshold relative to a baseline needs the `history` returned with the previous reading. Built-in metrics support
+    only an absolute threshold (`trigger.above`). Calls providers, so call it outside a transaction.
     """
     if source := _resolve_source(environment, trigger):
         return _read_from_provider(environment, trigger, source, history)
@@ -50,7 +51,8 @@ def is_readable(environment: Environment, trigger: Trigger) -> bool:
     if source := _resolve_source(environment, trigger):
         role, _, _ = source.partition(".")
         return _find_binding(environment, role) is not None
-    return trigger.signal in BUILTIN_METRICS and trigger.above is not None
+    has_absolute_threshold = trigger.above is not None  # built-in metrics do not support relative thresholds
+    return trigger.signal in BUILTIN_METRICS and has_absolute_threshold
 
 
 def _resolve_source(environment: Environment, trigger: Trigger) -> str:
@@ -70,7 +72,10 @@ def _resolve_source(environment: Environment, trigger: Trigger) -> str:
 def _read_from_provider(
     environment: Environment, trigger: Trigger, source: str, history: MetricHistory | None
 ) -> MetricReading:
-    """Read the metric from `source` (`<role>.<check>`). On failure, the reading has a message but no value."""
+    """Read the metric from `source` (`<connection role>.<check>`). On failure, the reading has a message but no value.
+
+    The trigger's threshold is either absolute (`above`) or relative to a baseline (`above_usual_percent`).
+    """
     role, _, check_name = source.partition(".")
     binding = _find_binding(environment, role)
     if binding is None:
@@ -99,7 +104,8 @@ def _read_from_provider(
     if trigger.above is not None:
         return MetricReading(f"{text} (threshold: {trigger.above:.4g}).", result.value, trigger.above, window)
 
-    # The threshold is relative, so it needs a baseline.
+    # Take the baseline from the first that has one: readings under an earlier release, the samples stored to verify
+    # the live release, or the live release's own readings.
     history = update_history(history, environment, f"{binding.connection_id}.{check_name}", result, window)
     # Release verification runs checks without parameters, so its baseline suits only a trigger that has none.
     if history.baseline is None and not trigger.parameters:
@@ -133,11 +139,11 @@ def _add_relative_threshold(
 
 
 def _get_window_minutes(trigger: Trigger, resolution_minutes: float) -> float:
-    """Return the measurement window: short for sustained triggers, but long enough for the source's resolution."""
+    """Return how many minutes one reading covers, given a source with one data point every `resolution_minutes`."""
     minutes: float
-    if trigger.within_minutes:
+    if trigger.within_minutes:  # the playbook sets the window explicitly
         minutes = trigger.within_minutes
-    elif trigger.for_minutes:
+    elif trigger.for_minutes:  # the breach must persist over successive readings, so keep each one short
         two_sample_minutes = max(MIN_WINDOW_MINUTES, 2 * resolution_minutes)
         minutes = min(trigger.for_minutes, two_sample_minutes)
     else:
@@ -147,7 +153,10 @@ def _get_window_minutes(trigger: Trigger, resolution_minutes: float) -> float:
 
 
 def _read_boolean_check(provider: Provider, config: ConnectionConfig, call: ActionCall) -> MetricReading:
-    """Run a pass/fail check. An unreachable check is not a failure: the portal itself may be cut off."""
+    """Run a pass/fail check and report it as a metric: 1 (above the threshold of 0) if it failed, else 0.
+
+    An inconclusive check has no value, because the fault may be the portal's own connectivity.
+    """
     check_result = provider.run_check(config, call)
     if check_result.passed is None:
         return MetricReading(check_result.message)
@@ -180,7 +189,8 @@ def _read_health_check_failures(environment: Environment, trigger: Trigger) -> M
 
 
 def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReading:
-    """Return the percentage of synthetic check requests that failed. A sustained trigger uses a short window."""
+    """Return the percentage of recent synthetic check requests that failed."""
+    # With `for_minutes`, the breach must persist over successive readings, so each one covers only a short window.
     default_minutes = MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES
     minutes = trigger.within_minutes or default_minutes
     totals = _aggregate_probe_rounds(environment, minutes)

@@ -7,7 +7,10 @@ from apps.incidents.models import Incident
 
 
 def move_signals(duplicate: Incident, survivor: Incident) -> None:
-    """Move the signals. The detection moves only if the survivor has none, because an incident has at most one."""
+    """Move a duplicate incident's alerts and user reports to the incident that it is merged into.
+
+    An incident has at most one detection record, so that moves only if the survivor has none.
+    """
     duplicate.alerts.update(incident=survivor)
     duplicate.user_reports.update(incident=survivor)
     if not IncidentDetection.objects.filter(incident=survivor).exists():

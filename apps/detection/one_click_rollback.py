@@ -51,7 +51,7 @@ def _filter_open_incidents(person: Person, environment: Environment) -> Incident
 
 
 def find_pending_rollback(deployment: Deployment) -> Rollback | None:
-    """Return the rollback of this deployment that is awaiting approval or in progress, if any."""
+    """Return this deployment's unfinished rollback, ignoring one that has made its changes and is only monitoring."""
     runs = Rollback.objects.filter(environment=deployment.environment_id, previous=deployment, kind="rollback")
     unfinished_runs = runs.exclude(state__in=FINAL_STATES).order_by("-proposed_at")
     return next((run for run in unfinished_runs if not is_only_monitoring(run)), None)
@@ -87,7 +87,7 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
 
 @transaction.atomic
 def _open_incident(failure: VerificationFailure, environment: Environment, by: Person) -> Incident:
-    """Return the open incident or declare one. The deployment becomes its suspect, unless it already has one."""
+    """Return the open incident or declare one, and name the failed deployment as its suspected cause if it has none."""
     lock_environment(environment)
     incident = _filter_open_incidents(by, environment).select_for_update(no_key=True).first()
     if incident is None:
@@ -101,13 +101,13 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
             summary=failure.summary,
             started_at=environment.live_since,
         )
-    if not may_lead(by, incident):
+    if not may_lead(by, incident):  # the changes below require permission to lead the incident
         return incident
 
-    mark_affected_again(incident, environment, by=by)
-    merged_causes = release_evidence.get_causes().filter(merged_into=incident, suspect__isnull=False)
-    if incident.suspect_id or merged_causes.exists():
-        return incident  # naming a new cause would withdraw the one that it, or a merged duplicate, already has
+    mark_affected_again(incident, environment, by=by)  # in case the environment was marked as recovered
+    duplicates_with_suspect = release_evidence.get_causes().filter(merged_into=incident, suspect__isnull=False)
+    if incident.suspect_id or duplicates_with_suspect.exists():
+        return incident  # do not replace a suspect named on this incident or on a duplicate merged into it
     return lifecycle.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
 
 
@@ -115,7 +115,8 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
     """Plan and propose a rollback of the deployment, or return the one that a concurrent request has proposed."""
     if stuck_upgrade := environment.stuck_upgrade:
         raise ApplicationError(f"The rollout of {stuck_upgrade.version} is stuck. Select the release to restore.")
-    revision = select_for_release(scope.focus_on(incident, environment), deployment)
+    incident_in_environment = scope.focus_on(incident, environment)  # an incident can affect several environments
+    revision = select_for_release(incident_in_environment, deployment)  # the playbook revision to run
     keeps_release = get_definition(revision).keeps_release  # the playbook does not switch to another release
     target = deployment if keeps_release else resolve_failure_target(environment, incident, allow_unverified=True)
     proposal_input, draft = proposals.prepare(
@@ -125,4 +126,4 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         lock_environment(environment)  # a concurrent click may have finished planning first
         if pending_rollback := find_pending_rollback(deployment):
             return pending_rollback
-        return proposals.propose(proposal_input, draft, review_first=True)
+        return proposals.propose(proposal_input, draft, review_first=True)  # the proposer reads the plan, then starts

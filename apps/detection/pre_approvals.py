@@ -51,7 +51,7 @@ NOT_COVERED_SQLSTATE = "RG017"
 
 @transaction.atomic
 def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> PreApproval:
-    """Request approval for the published revision to start automatically during the next `days` days.
+    """Request advance approval for the watched playbook's published revision to start automatically for `days` days.
 
     Runs start on behalf of `by`, at most once per `every_minutes`. Raises `ForbiddenError`, `InvalidInputError`, or
     `ApplicationError` if the playbook is not eligible or a pre-approval already exists.
@@ -62,7 +62,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         .select_related("environment__service", "playbook__published", "organisation")
         .get(pk=watch.pk)
     )
-    lock_rules_shared(watch.organisation_id)
+    lock_rules_shared(watch.organisation_id)  # the approval rules must not change while the request is created
 
     if not 1 <= days <= MAX_DAYS:
         raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
@@ -96,9 +96,9 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             "environment": str(watch.environment_id),
             "until": until.isoformat(),
             "every_minutes": every_minutes,
-            "covers_verification": True,
+            "covers_verification": True,  # a failed release verification may also start it
         },
-        causes=conflict_of_interest.find_watch_authors(watch),
+        causes=conflict_of_interest.find_watch_authors(watch),  # these people do not count as the second approver
         **build_request_options(evaluate_policy(watch)),
     )
     return PreApproval.objects.create(
@@ -149,7 +149,7 @@ def find_current_by_watch(watches: Sequence[Watch]) -> dict[UUID | None, PreAppr
 
 
 def find_in_force(watch: Watch) -> PreApproval | None:
-    """Return the pre-approval under which the published revision may start now, if any."""
+    """Return the watch's pre-approval if it is granted, unexpired and for the playbook's published revision."""
     pre_approval = find_current(watch)
     if pre_approval is None or pre_approval.revision_id != watch.playbook.published_id:
         return None
@@ -161,7 +161,10 @@ def find_in_force(watch: Watch) -> PreApproval | None:
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
     """Return True if a verification that failed at `failed_at` may start the rollback under the pre-approval."""
     pre_approval = find_in_force(watch)
-    if pre_approval is None or explain_uncovered_verification(watch, pre_approval):
+    if pre_approval is None:
+        return False
+    not_covered_reason = explain_uncovered_verification(watch, pre_approval)
+    if not_covered_reason:
         return False
     granted_at = pre_approval.approval_request.decided_at
     return granted_at is not None and granted_at <= failed_at
@@ -173,7 +176,8 @@ def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> s
         return "This pre-approval does not cover it. Revoke it and request a new one to include it."
     if watch.playbook.retired_at:
         return "The playbook is retired."
-    # Verification may measure the same signal as a trigger that someone has chosen not to act on automatically.
+    # Each trigger's mode is off, suggest or auto. Verification may measure the same metric as a trigger, so acting on
+    # it automatically could override a person's choice of off or suggest.
     triggers = get_definition(pre_approval.revision).triggers
     modes = [watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers]
     if any(mode != AUTO for mode in modes):
@@ -210,7 +214,10 @@ def start_rollback(proposal: Proposal) -> None:
 
 
 def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
-    """Approve a run with the pre-approval's votes. Raises `ApplicationError` if Postgres finds it not covered."""
+    """Approve a rollback with the votes cast in advance for the pre-approval.
+
+    The database checks that the pre-approval covers this rollback; its rejection is raised as `ApplicationError`.
+    """
     try:
         with transaction.atomic():
             grant_from_pre_approval(rollback.approval_request, pre_approval.approval_request)

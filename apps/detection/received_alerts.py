@@ -61,6 +61,9 @@ class AlertSummary:
             sentences.append(RULE_EXPLANATIONS[RuleResult.MONITORING_FAILURE])
         elif alert.outcome == AlertOutcome.NO_RULES:
             sentences.append(f"No alert rule covered {alert.connection.name} when the alert arrived.")
+
+        # If no rule matched, `alert.mismatch` records the closest one. `self.mismatches` is what the viewer may see
+        # of it, so it can be empty even then.
         if self.mismatches:
             sentences.append(f"Closest rule: {describe_mismatches(self.mismatches)}")
         elif alert.rule and not alert.mismatch:
@@ -100,7 +103,10 @@ class HistoryEntry(NamedTuple):
 
 
 def get_visible_alerts(viewer: Principal) -> AlertQuerySet:
-    """Return the alerts in the viewer's services. An unmatched alert could be about any service, so it needs all."""
+    """Return the alerts in the viewer's services.
+
+    An alert that matched no rule could be about any service, so only viewers with unrestricted access see it.
+    """
     visibility = get_internal_visibility(viewer)
     alerts = filter_by_visibility(Alert.objects.filter(organisation_id=viewer.organisation_id), visibility)
     if not visibility.unrestricted:
@@ -120,7 +126,7 @@ def filter_alerts(
         alerts = alerts.filter(outcome=outcome)
     if connection:
         alerts = alerts.filter(connection=connection)
-    for word in split_query(q.replace("=", " ")):
+    for word in split_query(q.replace("=", " ")):  # a label typed as name=value is searched as two words
         alerts = alerts.filter(Q(title__icontains=word) | Q(key__icontains=word) | Q(labels__icontains=word))
     return alerts
 
@@ -139,7 +145,7 @@ def summarise(alerts: Sequence[Alert], viewer: Principal) -> list[AlertSummary]:
 
 
 def list_history(alert: Alert) -> list[HistoryEntry]:
-    """Return what happened during this firing, oldest first."""
+    """Return the alert's timeline, oldest first."""
     entries = [HistoryEntry(alert.received_at, "received", f"Received from {alert.connection.name}")]
     if alert.began_at:
         entries.append(HistoryEntry(alert.began_at, "started", "Started, according to the source"))
@@ -148,6 +154,7 @@ def list_history(alert: Alert) -> list[HistoryEntry]:
     else:
         if alert.changed_at:
             entries.append(HistoryEntry(alert.changed_at, "changed", "Labels last changed"))
+        # The first notification sets both timestamps, but not to exactly the same instant.
         was_repeated = abs(alert.last_received_at - alert.received_at).total_seconds() >= 1
         if was_repeated:
             entries.append(HistoryEntry(alert.last_received_at, "repeated", "Last notification received"))
@@ -202,7 +209,8 @@ def _evaluate(alert: Alert, rules: Iterable[AlertRule], competing_rules: Iterabl
         elif mismatches:
             result = RuleResult.LABEL_MISMATCH
         elif alert_rules.match_alert([rule], alert.connection_id, alert.labels).rule is None:
-            # The source and labels match, so the alert must be a monitoring failure, which this rule does not accept.
+            # Only one cause remains: the alert reports that monitoring itself failed, and the rule has not opted in
+            # to such alerts with the monitoring_failure label.
             result = RuleResult.MONITORING_FAILURE
         elif rule == best_rule:
             result = RuleResult.APPLIES

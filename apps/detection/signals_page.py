@@ -59,7 +59,8 @@ class TriggerSummary:
             return "unknown"
         if self.last_reading.met:
             return "met"
-        return "high" if self.last_reading.since else "calm"
+        breach_started_at = self.last_reading.since
+        return "high" if breach_started_at else "calm"
 
 
 @dataclass(frozen=True)
@@ -122,9 +123,13 @@ def list_recent_detections(person: Person) -> list[IncidentDetection]:
 
 def summarise_triggers(watch: Watch) -> list[TriggerSummary]:
     """Return each trigger of a watch with its current status."""
-    keyed_triggers = [(trigger, get_trigger_key(trigger)) for trigger in list_triggers(watch)]
-    states = {key: TriggerState.from_json(row) for key, row in watch.trigger_states.items()}
-    return [TriggerSummary(trigger, states.get(key), watch.modes.get(key, AUTO)) for trigger, key in keyed_triggers]
+    states = {key: TriggerState.from_json(stored) for key, stored in watch.trigger_states.items()}
+    summaries = []
+    for trigger in list_triggers(watch):
+        key = get_trigger_key(trigger)
+        mode = watch.modes.get(key, AUTO)  # off, suggest or auto
+        summaries.append(TriggerSummary(trigger, states.get(key), mode))
+    return summaries
 
 
 def summarise_watch(watch: Watch, person: Person) -> WatchSummary:

@@ -22,15 +22,16 @@ from apps.playbooks.definition.vocabulary import TriggerLevel
 
 
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
-    """Yield each trigger's last reading with its threshold.
+    """Yield an environment ID and the latest measurement for each monitored trigger that has an absolute threshold.
 
-    A reading whose window reaches back before the live release is skipped.
+    Readings that partly predate the live release are skipped, because they do not describe its health.
     """
     watches = Watch.objects.filter(environment__in=environments, ended_at=None, checked_at__isnull=False)
     for watch in watches.select_related("playbook__published", "environment"):
         for trigger in list_triggers(watch):
             stored_state = watch.trigger_states.get(get_trigger_key(trigger))
-            if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
+            threshold = trigger.above
+            if stored_state is None or threshold is None or not _reflects_current_health(trigger):
                 continue
             trigger_state = TriggerState.from_json(stored_state)
             if trigger_state.value is None:
@@ -42,8 +43,9 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
 
             text = trigger_state.text.rstrip(".")
             stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
+            # Name the metric only where another source measures the same thing.
             metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
-            measurement = Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale, metric)
+            measurement = Measurement(trigger_state.value, threshold, text, trigger_state.at, stale, metric)
             yield watch.environment_id, measurement
 
 

@@ -63,8 +63,9 @@ def evaluate_trigger(
 ) -> TriggerState:
     """Return the trigger's state after a new reading.
 
-    It is met when the value exceeds the threshold now and has done so at every reading for `for_minutes`, counting the
-    window of the first such reading. An unreadable value never meets the trigger, and resets the breach if it persists.
+    A breach is a series of readings above the threshold; the state stores its first (`since`) and latest (`high_at`)
+    time. The trigger is met once the breach has lasted `for_minutes`. A missing value never meets the trigger, but ends
+    the breach only after MAX_READING_GAP.
     """
     # Carry over the previous breach, unless its last reading above the threshold is too old.
     breach_start = None
@@ -77,10 +78,10 @@ def evaluate_trigger(
         return TriggerState(reading.text, now, value=None, since=breach_start, high_at=last_breach_at)
     if reading.value <= reading.threshold:
         return TriggerState(reading.text, now, reading.value)
-    since = breach_start or now
-    breach_duration = now - since + reading.window
+    breach_start = breach_start or now
+    breach_duration = now - breach_start + reading.window  # the first reading already covered one window
     is_sustained = breach_duration >= timedelta(minutes=trigger.for_minutes or 0)
-    return TriggerState(reading.text, now, reading.value, since=since, high_at=now, met=is_sustained)
+    return TriggerState(reading.text, now, reading.value, since=breach_start, high_at=now, met=is_sustained)
 
 
 def get_trigger_key(trigger: Trigger) -> str:

@@ -58,7 +58,10 @@ class MetricHistory:
 def update_history(
     history: MetricHistory | None, environment: Environment, source: str, result: CheckResult, window: timedelta
 ) -> MetricHistory:
-    """Return the history for the live release, with `result` added if its window covers only that release."""
+    """Return the live release's metric readings, adding `result` if it was measured entirely during that release.
+
+    The history restarts when the source or the release changes. A new release gets its baseline from the old history.
+    """
     live_id = str(environment.live_id or "")
     if history is None or history.source != source:
         history = MetricHistory(source, live_id)
@@ -71,7 +74,10 @@ def update_history(
 
 
 def find_verification_baseline(environment: Environment, role: str, check_name: str) -> Baseline | None:
-    """Return the baseline that the live release was verified against, if it has this connection's metric."""
+    """Return the metric's median before the live release, from the samples stored to verify that release.
+
+    `role` identifies the connection that measured it. Return None if there are too few error-free samples.
+    """
     observations = ReleaseObservation.objects.filter(
         live_period__environment=environment, live_period__deployment=environment.live_id, live_period__ended_at=None
     )
@@ -101,20 +107,22 @@ def find_established_baseline(history: MetricHistory, environment: Environment) 
 def compute_threshold(
     baseline: float, increase_percent: float, *, unit: str, sample_count: int | None, error_limit_percent: float
 ) -> float | None:
-    """Return the value that a reading must exceed, or None if a zero baseline leaves it undefined.
+    """Return the threshold `increase_percent` above `baseline`, or None if a zero baseline leaves it undefined.
 
-    Error metrics are mostly zero, so their threshold is raised until only `MIN_FAILURES` errors exceed it.
+    Error counts and rates are usually near zero, where one error would exceed a relative threshold. Their threshold is
+    therefore high enough that exceeding it takes at least MIN_FAILURES errors.
     """
     threshold = baseline * (1 + increase_percent / 100)
     # Allow half an error of slack, because providers extrapolate and their counts are not exact.
     tolerated_errors = MIN_FAILURES - 0.5
-    if unit == EVENTS_UNIT:
+    if unit == EVENTS_UNIT:  # an error count
         return max(threshold, tolerated_errors)
-    if unit != PERCENT_UNIT:
+    if unit != PERCENT_UNIT:  # not an error metric, such as latency
         return threshold if baseline else None
 
+    # An error rate. Converting the tolerated errors to a percentage needs the number of requests.
     if not sample_count:
-        return threshold if baseline else error_limit_percent
+        return threshold if baseline else error_limit_percent  # the environment's absolute limit
     if not baseline:  # any relative increase over 0% is still 0%
         threshold = MIN_ERROR_INCREASE_PERCENT
     tolerated_percent = 100 * tolerated_errors / sample_count
@@ -152,11 +160,12 @@ def _was_failing(deployment: Deployment) -> bool:
 
 
 def _covers_only_live_release(environment: Environment, result: CheckResult, window: timedelta) -> bool:
+    """Return whether the live release was the only one running during the period that `result` measured."""
     if environment.live_id is None or environment.live_since is None:
         return False
     if environment.desired_id is not None:  # the next release is rolling out
         return False
-    if result.window_seconds:
+    if result.window_seconds:  # prefer the window that the provider actually used to the requested one
         window = timedelta(seconds=result.window_seconds)
     window_end = result.as_of or timezone.now()
     return window_end - window >= environment.live_since

@@ -43,21 +43,23 @@ MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no lon
 def handle_met_trigger(
     watch: Watch, trigger: Trigger, trigger_state: TriggerState, *, allow_auto_start: bool = True
 ) -> Proposal | None:
-    """Raise the alarm, and propose the playbook's rollback unless this release has one. Reads from providers.
+    """Open or escalate an incident for a trigger that has fired, and propose the playbook's rollback. Calls providers.
 
-    If `allow_auto_start` is False, approval is requested even when there is a pre-approval.
+    `watch` monitors that playbook's triggers in one environment. Return None if no new rollback was proposed.
+    If `allow_auto_start` is False, approval is requested even when the rollback was approved in advance.
     """
     environment = watch.environment
-    breached_since = trigger_state.since or trigger_state.at
+    breached_since = trigger_state.since or trigger_state.at  # the start of the breach, or else the latest reading
     if _is_already_handled(watch, breached_since):
         return None
 
     duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
-    trigger_text = trigger.text or describe_trigger(trigger)
-    description = f"{trigger_text}. {trigger_state.text}{duration_note}"
+    condition_text = trigger.text or describe_trigger(trigger)
+    reading_text = trigger_state.text
+    description = f"{condition_text}. {reading_text}{duration_note}"
     incident = record_detection(
         environment,
-        title=trigger.text or trigger_state.text,
+        title=trigger.text or reading_text,
         description=description,
         severity=watch.severity,
         began_at=estimate_onset(environment, trigger, breached_since),
@@ -69,8 +71,8 @@ def handle_met_trigger(
         _record_failure(watch, reason)
         return None
     try:
-        watch.environment = host_polling.poll_now(environment)
-        target = resolve_target(watch.environment, None, before=incident.started_at, allow_unverified=False)
+        watch.environment = host_polling.poll_now(environment)  # refresh which release is live
+        target = resolve_target(watch.environment, text=None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
         return _propose_rollback(watch, incident, target, description, involved_people, allow_auto_start)
     except ApplicationError as error:
@@ -79,9 +81,9 @@ def handle_met_trigger(
 
 
 def find_pre_approved_failure(watch: Watch) -> VerificationFailure | None:
-    """Return the live release's failed verification if the watch's pre-approval covers it and no one has responded.
+    """Return the live release's failed verification if it should start a rollback that was approved in advance.
 
-    Runs no query unless the live release has failed.
+    The failure must be recent, still relevant and not yet handled. Runs no query unless the live release has failed.
     """
     environment = watch.environment
     failure = find_live_failure(environment)
@@ -102,10 +104,10 @@ def find_pre_approved_failure(watch: Watch) -> VerificationFailure | None:
 def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Proposal | None:
     """Record the failure on an incident and start the pre-approved rollback. Queries providers.
 
-    Approval is requested instead if a limit applies, or if it is doubtful that the release caused the failure.
+    Approval is requested instead if the pre-approval does not allow this run, or if the release may not be the cause.
     """
     watch.environment = host_polling.poll_now(watch.environment)
-    if find_pre_approved_failure(watch) != failure:  # the host may have moved on since the last poll
+    if find_pre_approved_failure(watch) != failure:  # the poll may have found that another release is live
         return None
     description = f"{failure.title}. {failure.summary}"
     incident = record_detection(
@@ -118,22 +120,24 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
     if _has_pending_rollback(watch.environment):
         return None
 
-    causes = conflict_of_interest.find_involved_in_verification(watch)
-    doubt = _describe_doubt(watch.environment, failure)
+    involved_people = conflict_of_interest.find_involved_in_verification(watch)
+    doubt_reason = _describe_doubt(watch.environment, failure)  # empty if nothing suggests another cause
     try:
         target = resolve_failure_target(watch.environment, incident, allow_unverified=False)
-        proposal = _propose_rollback(watch, incident, target, description, causes, allow_auto_start=not doubt)
+        proposal = _propose_rollback(
+            watch, incident, target, description, involved_people, allow_auto_start=not doubt_reason
+        )
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
         return None
-    if proposal and doubt:
+    if proposal and doubt_reason:
         with transaction.atomic():
-            record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt)
+            record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt_reason)
     return proposal
 
 
 def _describe_doubt(environment: Environment, failure: VerificationFailure) -> str:
-    """Return why the release may not be the cause of its failure, so that approvers must decide, or ""."""
+    """Return a reason to doubt that the release caused its failed verification, or "" if there is none."""
     version = failure.deployment.version
     period = environment.live_periods.filter(deployment=failure.deployment, ended_at=None).first()
     if period is None:
@@ -141,6 +145,7 @@ def _describe_doubt(environment: Environment, failure: VerificationFailure) -> s
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, *METRIC_ROLES], failure.failed_at)
     if changed_at and changed_at > period.started_at:
         return f"The public URL, the version endpoint or a monitoring connection changed after {version} went live."
+    # An earlier outage raises no doubt if the previous release also failed verification, as that explains the outage.
     if began_during_outage(period) and not follows_failed_release(period):
         return f"Synthetic checks were already failing before {version} went live."
     return ""
@@ -173,37 +178,39 @@ def _propose_rollback(
     incident: Incident,
     target: Deployment,
     description: str,
-    causes: Mapping[str, str],
+    involved_people: Mapping[str, str],
     allow_auto_start: bool,
 ) -> Proposal | None:
-    """Plan outside a transaction, then request approval. A pre-approved run starts in the same transaction.
+    """Plan and propose a rollback, and start it at once if a pre-approval allows it. Call it outside a transaction.
 
-    `causes` identifies the people involved in the trigger; they do not count as the second approver.
+    `involved_people` maps the IDs of those who could have caused the trigger to what they did. They do not count as the
+    second approver. Return None if another worker proposed the rollback first.
     """
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     revision = watch.playbook.published
     assert revision is not None  # only a published playbook has triggers
+    requester = pre_approval.approval_request.requester if pre_approval else watch.person
     proposal_input, draft = proposals.prepare(
         incident,
-        by=pre_approval.approval_request.requester if pre_approval else watch.person,
+        by=requester,
         revision=revision,
         target=target,
         inputs={},
         environment=watch.environment,
         automatic=True,
     )
-    finding: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
-    draft = replace(draft, findings=[finding, *draft.findings])
+    note_for_approvers: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
+    draft = replace(draft, findings=[note_for_approvers, *draft.findings])
 
     try:
         with transaction.atomic():
-            rollback = proposals.propose(proposal_input, draft, causes=causes)
+            rollback = proposals.propose(proposal_input, draft, causes=involved_people)
             if pre_approval:
                 started_proposal = _try_auto_start(watch, rollback, description, pre_approval)
                 if started_proposal:
                     return started_proposal
             return _create_proposal(watch, rollback, description)
-    except IntegrityError:  # another worker proposed it first
+    except IntegrityError:
         return None
 
 
@@ -226,7 +233,7 @@ def _create_proposal(
     watch: Watch, rollback: Rollback, description: str, pre_approval: PreApproval | None = None
 ) -> Proposal:
     """Store the proposal, clear the watch's last error and write the audit event."""
-    assert rollback.previous is not None  # checked by _get_skip_reason
+    assert rollback.previous is not None  # the deployment being rolled back; checked by _get_skip_reason
     proposal = Proposal.objects.create(
         organisation_id=watch.organisation_id,
         watch=watch,
@@ -236,6 +243,7 @@ def _create_proposal(
         description=description[:500],
     )
     Watch.objects.filter(pk=watch.pk).update(problem="")
+    # `told` is the event's legacy key for the description.
     record_event(
         events.PROPOSED, watch, by=SYSTEM, incident=rollback.incident_id, name=rollback.requester.name, told=description
     )
@@ -244,7 +252,7 @@ def _create_proposal(
 
 @transaction.atomic
 def _record_failure(watch: Watch, reason: str, incident: Incident | None = None) -> None:
-    """Store why no rollback was proposed, and log it once on the incident. It is retried while the trigger is met."""
+    """Store why no rollback was proposed, and log it on the incident. A retry with the same reason changes nothing."""
     locked_watch = Watch.objects.select_for_update().get(pk=watch.pk)
     if locked_watch.problem == reason[:500]:
         return

@@ -32,8 +32,8 @@ def create_report(
 ) -> UserReport:
     """Store one user's report, entered by `by`, and link it to the environment's open incident.
 
-    `critical` means that the user cannot work. `answers` is the person accountable for an API client. Raises
-    `ForbiddenError` or `InvalidInputError`.
+    `critical` means that the user cannot work. If `by` is a service account, which has no `pk`, the report is
+    attributed to the person whose ID is `answers`. Raises `ForbiddenError` or `InvalidInputError`.
     """
     may(by, DECLARE, environment).raise_if_denied()
     require_active(environment)
