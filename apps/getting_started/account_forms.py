@@ -18,6 +18,7 @@ class AccountForm(CredentialsForm):
 
     def __init__(self, provider: Provider, organisation_id: Any, data: Mapping[str, object] | None = None) -> None:
         super().__init__(provider, data, prefix=provider.slug)
+        # The external ID identifies the organisation in the trust policy of a cloud role.
         self.external_id = get_external_id(organisation_id) if provider.uses_external_id else ""
         self.setting_specs = [spec for spec in provider.settings if spec.name in provider.discovery_settings]
         setting_fields = {f"settings_{spec.name}": build_connection_field(spec) for spec in self.setting_specs}

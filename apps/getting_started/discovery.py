@@ -64,9 +64,9 @@ def discover_resources(
     settings: Mapping[str, object] | None = None,
     organisation_id: Any = None,
 ) -> Sequence[DiscoveredResource]:
-    """Return the resources that these credentials can access, through `runner` if given.
+    """Validate the connection details, and return the resources, such as projects, that they can access.
 
-    `settings` are the provider's discovery settings, which become part of each resource's settings.
+    Requests go through `runner`, an agent in the user's network, if given. `settings` are copied into each resource.
 
     Raises `InvalidInputError` if there are none, or with the provider's message if it rejects the request.
     """
@@ -74,6 +74,7 @@ def discover_resources(
     has_runner = runner is not None
     setting_specs = [field for field in provider.settings if field.name in provider.discovery_settings]
     settings = clean_fields(setting_specs, settings or {}, "settings", has_runner=has_runner)
+    # A pasted configuration file, such as a kubeconfig, is replaced by the URL and credentials in it.
     config = import_config_file(provider, ConnectionConfig(base_url, settings, credentials))
     url = clean_base_url(config.base_url, provider.address_schemes, has_runner=has_runner)
     credential_specs = [field for field in provider.credentials if field.name in config.credentials]
@@ -81,6 +82,7 @@ def discover_resources(
 
     runner_channel = build_discovery_channel(runner) if runner else None
     config = replace(config, base_url=url, runner=runner_channel)
+    # The portal's own service account and cloud identity must not be shared between organisations or leaked.
     reject_shared_account(provider, config)
     config = add_identity(config, organisation_id)
     runner_id = runner.pk if runner else None

@@ -108,6 +108,7 @@ class ConnectResourceForm(forms.Form):
         runners: Sequence[Runner] = (),
         organisation_id: UUID | None = None,
     ) -> None:
+        """Offer the providers that can fill the connection `role`, and require the fields of the selected one."""
         super().__init__(data, auto_id=f"{role}_%s")
         self.role = role
         self.organisation_id = organisation_id
@@ -154,6 +155,8 @@ class ConnectResourceForm(forms.Form):
 
         They are separate so that the runner preselected for a server never routes another provider's token.
         """
+        # `required=True` selects the prompt and preselects a sole runner. A submitted form really requires the field
+        # only if its provider needs a runner.
         self.fields["runner"] = build_runner_field(runners, required=True, help_text="The runner on your server.")
         self.fields["runner"].required = self.needs_runner or not self.is_bound
         self.fields["network_runner"] = build_runner_field(
@@ -169,7 +172,7 @@ class ConnectResourceForm(forms.Form):
     @property
     def imported_url(self) -> str:
         """The API URL that a kubeconfig supplied, shown so that users can confirm the cluster."""
-        if not self.resources or self._get_base_url():
+        if not self.resources or self._get_base_url():  # nothing was discovered yet, or the user typed the URL
             return ""
         config = ConnectionConfig(base_url="", settings={}, credentials=self._get_credentials())
         return import_config_file(self.selected_provider, config).base_url
@@ -201,7 +204,7 @@ class ConnectResourceForm(forms.Form):
         resources = self.discover()
         resource = next((candidate for candidate in resources if candidate.key == selected_key), None)
         if resource is None:
-            if not self.errors:
+            if not self.errors:  # a failed discovery has already added its own error
                 self.add_error(None, "Select a resource from the list.")
             return None
         return ResourceChoice(

@@ -56,7 +56,7 @@ class OnboardingProgress:
 
     @cached_property
     def listed_environments(self) -> list[Environment]:
-        """The first few hosted environments, starting with those whose hosting connection has findings."""
+        """The first few hosted environments, starting with those whose hosting connection has errors or warnings."""
         has_findings = Q()
         for level in ACTIONABLE_LEVELS:
             has_findings |= Q(connection__findings__contains=[{"level": level}])
@@ -168,12 +168,12 @@ def get_setup_hint(person: Person) -> SetupHint | None:
 
 
 def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environment]) -> str:
-    """Return a short label for why an existing target cannot be used, or "". One query if everything is set up."""
+    """Return a label if rollbacks lack an approver or a playbook, or else "". One query if everything is set up."""
     organisations = Organisation.objects.annotate(has_prerequisites=HAS_PREREQUISITES, approvable=IS_APPROVABLE)
     status = organisations.values("has_prerequisites", "approvable").get(pk=organisation_id)
     if not status["approvable"]:
         return NO_APPROVER_LABEL
-    if status["has_prerequisites"]:  # a cheap organisation-wide check that avoids the queries below
+    if status["has_prerequisites"]:  # the organisation has hosting, a target and a playbook, so skip the exact check
         return ""
     has_playbook = any(list_applicable(environment) for environment in environments)
     return "" if has_playbook else NO_PLAYBOOK_LABEL
@@ -184,9 +184,9 @@ def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
 
 
 def _approvable_condition() -> Q:
-    """Return the condition that one person's rollback can be approved by another, or needs no approval."""
+    """Return a filter for organisations in which a rollback can be approved by a second person, or needs no one."""
     organisation_id = OuterRef("pk")
-    # An unconfirmed account counts as belonging to the user who copied its invite link.
+    # An account that was set up from a copied invite link, and not verified since, may belong to whoever copied it.
     owner = Case(When(unconfirmed_link_filter(), then=F("invite_link_copied_by")), default=F("pk"))
     # The slice is non-empty only if the participants' accounts have at least two owners.
     second_owner = get_participants(organisation_id).values(owner=owner).distinct()[1:2]
@@ -201,7 +201,7 @@ def _prerequisites_condition() -> Q:
     hosted = Environment.objects.active().filter(organisation_id=organisation_id, connections__role="hosting")
     production = hosted.exclude(non_production_filter())
     good_deployments = Deployment.objects.filter(MAY_BE_KNOWN_GOOD, organisation_id=organisation_id, rolled_back_by="")
-    targets = good_deployments.exclude(environment__live=F("pk"))
+    targets = good_deployments.exclude(environment__live=F("pk"))  # never rolled back, and not live now
     playbooks = get_available(organisation_id)
     return Q(Exists(production) & Exists(targets) & Exists(playbooks))
 

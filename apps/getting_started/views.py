@@ -45,14 +45,15 @@ from apps.providers.views.runner_forms import list_selectable_runners
 def start(request: Request) -> HttpResponse:
     """Show the onboarding progress and the form for the next stage.
 
-    After adding a runner, the user returns with `?provider=` and `?runner=`, and its targets are listed at once.
+    A user who has just added a runner returns with `?provider=` and `?runner=`. If the provider works through that
+    runner, its resources are listed immediately.
     """
     may(request.person, ADMINISTER).raise_if_denied()
     provider = request.GET.get("provider", "")
     runner = request.GET.get("runner", "")
     form = _build_form(request, "hosting", {"provider": provider, "runner": runner})
     if not form.needs_runner:
-        # Discovery needs a token, so show an unbound form with only the runner preselected.
+        # This provider needs a token before resources can be listed, so show a blank form with the runner preselected.
         form = _build_form(request, "hosting")
         form.initial = {"network_runner": runner}
     elif form.is_valid():
@@ -71,6 +72,7 @@ def discover_resources(request: Request) -> HttpResponse:
         form.discover()
     if request.headers.get("HX-Request") == "true":
         return render(request, "getting_started/_resources.html", {"form": form, "role": role})
+    # A full page load does not refill secret fields.
     if form.resources and not form.needs_runner:
         messages.info(
             request,
@@ -82,12 +84,12 @@ def discover_resources(request: Request) -> HttpResponse:
 @require_POST
 @sensitive_post_parameters()
 def create_connection(request: Request) -> HttpResponse:
-    """Connect the selected resource, either as production hosting or for an optional role."""
+    """Connect the provider resource that the user selected, as production hosting or for another role such as chat."""
     may(request.person, ADMINISTER).raise_if_denied()
     # Keep the provider and runner across a new sign-in, but not the rest of the form, which contains secrets.
-    selection_form = RunnerSelectionForm(request.POST)
-    selection = selection_form.cleaned_data if selection_form.is_valid() else {}
-    require_recent_sign_in(request, next_url=reverse("getting_started:start", query=selection), save_form=False)
+    preselection_form = RunnerSelectionForm(request.POST)
+    return_query = preselection_form.cleaned_data if preselection_form.is_valid() else {}
+    require_recent_sign_in(request, next_url=reverse("getting_started:start", query=return_query), save_form=False)
 
     role = _parse_role(request)
     form = _build_form(request, role, request.POST)
@@ -98,7 +100,8 @@ def create_connection(request: Request) -> HttpResponse:
         created = call_with_form_errors(form, lambda: connect(request.organisation, choice, by=request.person))
         if created:
             return redirect("getting_started:start")
-    return _render_start_page(request, **{_get_form_key(role): form})
+    form_context_name = _get_form_key(role)
+    return _render_start_page(request, **{form_context_name: form})
 
 
 @require_POST
@@ -153,12 +156,12 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
     has_errors = request.method == "POST" and any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person)
     environment = progress.hosted_environments.first()
-    query = tiles.get_query(request)
+    query = tiles.get_query(request)  # the text in the provider search box
     import_candidates = None
-    if environment and progress.stage == "releases":
+    if environment and progress.stage == "releases":  # there is no rollback target yet, so offer past releases
         import_candidates = hosted_releases.list_importable(environment)
 
-    optional_roles = []
+    optional_roles = []  # the connections besides hosting, such as chat
     for role, title in OPTIONAL_ROLES.items():
         role_form = forms.get(_get_form_key(role)) or ConnectResourceForm(role)
         optional_roles.append((role, title, role_form, _get_connection_name(environment, role)))

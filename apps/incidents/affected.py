@@ -62,8 +62,9 @@ def mark_affected(
 
 
 def list_component_marks(incident: Incident) -> list[ComponentMark]:
-    """Return the affected components that the viewer can see, in the order of the services."""
-    impacts = {mark.component: mark.impact for mark in incident.affected.all() if mark.component}
+    """Return each affected component that the viewer can see, with its service and impact, grouped by service."""
+    # A row of `incident.affected` refers to either a component or a client.
+    impacts = {row.component: row.impact for row in incident.affected.all() if row.component}
     if not impacts:
         return []
     components = sorted(impacts, key=lambda component: (component.position, component.name))
@@ -99,7 +100,10 @@ def format_component(name: str, impact: str) -> str:
 def _mark_components(
     incident: Incident, components: Sequence[ServiceComponent], impacts: Mapping[UUID, str], *, by: Actor
 ) -> None:
-    """Mark the components with one event per service, so that each is hidden from those who cannot see the service."""
+    """Replace the incident's affected components and their impacts, in the services that `by` can see.
+
+    Each changed service gets its own event, so that it stays hidden from people who cannot see that service.
+    """
     services = scope.get_services(scope.for_viewer(incident, get_visibility(by)))
     service_ids = {service.pk for service in services}
     if any(component.service_id not in service_ids for component in components):
@@ -120,15 +124,16 @@ def _mark_components(
         if len(services) > 1:
             description += f" in {service.name}"
         is_primary_service = service.pk == incident.service_id
+        # An event's subject decides who sees it. The primary service is visible to all viewers of the incident.
         subject = incident if is_primary_service else service
         record_event(events.COMPONENTS_MARKED, subject, by=by, incident=incident, parts=description)
 
 
 def _set_impacts(marks: QuerySet[IncidentImpact], impacts: Mapping[UUID, str]) -> bool:
-    """Set the impacts of these component marks, and return True if anything changed."""
+    """Store `impacts`, keyed by component ID, on the incident's component rows. Return True if anything changed."""
     distinct_impacts = {scope.clean_impact(value) for value in impacts.values()}
     updated_count = 0
-    for impact in distinct_impacts:
+    for impact in distinct_impacts:  # one UPDATE for each impact level
         component_ids = [component_id for component_id, value in impacts.items() if value == impact]
         outdated_marks = marks.filter(component__in=component_ids).exclude(impact=impact)
         updated_count += outdated_marks.update(impact=impact)
@@ -141,9 +146,9 @@ def _replace_marks(
     field_name: str,
     targets: Sequence[ServiceComponent] | Sequence[Client],
 ) -> bool:
-    """Delete and create marks so that they refer to exactly `targets`. Return True if anything changed.
+    """Make the incident's affected components or clients exactly `targets`. Return True if anything changed.
 
-    `field_name` is the marks' foreign key to the targets: "component" or "client".
+    `marks` are the existing link rows, and `field_name` is their foreign key to a target: "component" or "client".
     """
     id_field = f"{field_name}_id"
     old_ids = set(marks.values_list(id_field, flat=True))

@@ -36,13 +36,13 @@ class IncidentsConfig(AppConfig):
         commitments.register_follow_up_source(commitments.iter_acknowledgements)
 
     def _register_stream_topics(self) -> None:
+        """Register one incident event stream for each audience. `concerns` selects the events that it receives."""
         from apps.incidents import streams
         from apps.timeline.live import stream
 
-        # REST API streams: one item per event of the incident.
         internal_topic = streams.ITEM_TOPICS[streams.INTERNAL]
         stakeholder_topic = streams.ITEM_TOPICS[streams.EXTERNAL]
-        shared_topic, public_topic = streams.ANONYMOUS_ITEM_TOPICS
+        shared_topic, public_topic = streams.ANONYMOUS_ITEM_TOPICS  # for readers who are not signed in
         stream.register_topic(
             internal_topic, concerns=streams.is_incident_event, serialize_event=streams.serialize_event
         )

@@ -54,7 +54,7 @@ def build_row_parser(context: ImportContext) -> RowParser:
 
 
 def add_clients(context: ImportContext, new_names: Sequence[str]) -> str:
-    """Add the imported clients to the existing ones."""
+    """Add the imported clients to the existing ones, and return a message for the user."""
     existing_names = [client.name for client in terms.list_clients(context.organisation.pk)]
     terms.set_clients(context.organisation, by=context.by, names=[*existing_names, *new_names])
     return "You can now mark these clients as affected in incidents."

@@ -76,6 +76,7 @@ def _validate_changed_times(incident: Incident, changed_fields: list[str]) -> No
 def _record_corrections(incident: Incident, old_values: Mapping[str, object], by: Actor) -> None:
     """Record one event for a changed title, and one for all other changed fields."""
     if old_values.get("title"):
+        # The declaration event shows the old title, so the correction is recorded as a revision of it.
         declared_event = Event.objects.for_incident(incident.pk).filter(kind=events.DECLARED.name).first()
         record_event(
             events.TITLE_CORRECTED, incident, by=by, incident=incident, revises=declared_event, title=incident.title

@@ -39,7 +39,7 @@ def build_incident_filter(incident_id: UUID, field: str = "incident") -> Q:
 
 
 def follow_merge(incident: Incident, viewer: Actor) -> Incident:
-    """Return the incident, or its survivor if it was merged. Raises `ForbiddenError` if the survivor is hidden."""
+    """Return the incident, or the one that it was merged into. Raises `ForbiddenError` if that one is hidden."""
     if incident.merged_into_id is None:
         return incident
     visible_incidents = filter_by_visibility(Incident.objects.with_related(), get_visibility(viewer))
@@ -72,9 +72,9 @@ def get_unmerged_or_404(request: HttpRequest, pk: str, incidents: QuerySet[Incid
 
 
 def redirect_if_merged(request: HttpRequest, incident: Incident) -> None:
-    """Redirect a read of a duplicate to the same URL of its survivor, and reject a write.
+    """If the incident was merged, redirect a read to the incident that it was merged into, and reject a write.
 
-    A write is not forwarded, because “resolve this duplicate” must never resolve the survivor.
+    Both are done by raising. A write is not forwarded, because resolving a duplicate must never resolve the other one.
     """
     if incident.merged_into_id is None:
         return

@@ -46,8 +46,8 @@ def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
 def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list[EnvironmentStatus]]:
     """Return the status of each affected environment, by incident ID.
 
-    An incident's state cannot tell which of several environments was rolled back, so for those incidents the runs
-    decide, at the cost of one query.
+    With one environment, it is recovering while the incident is being monitored. With several, the incident's state
+    cannot tell them apart, so each is recovering once it was rolled back successfully. That costs one query.
     """
     spanning_incidents = [incident for incident in incidents if scope.spans_environments(incident)]
     rolled_back_ids = _get_rolled_back_environment_ids(spanning_incidents)
@@ -72,7 +72,10 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
 
 
 def _get_rolled_back_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
-    """Return the environments with a successful rollback, by incident ID. Those of merged duplicates count too."""
+    """Return the environments with a successful rollback, by incident ID. Those of merged duplicates count too.
+
+    Incidents that are under investigation or resolved are skipped, because none of their environments is recovering.
+    """
     states_without_recovery = (IncidentState.INVESTIGATING, IncidentState.RESOLVED)
     recovering_ids = {incident.pk for incident in incidents if incident.state not in states_without_recovery}
     surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
@@ -107,7 +110,10 @@ def get_overall_health(incident: Incident) -> Health:
 
 
 def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility = FULL_VISIBILITY) -> Health:
-    """Combine several environments' health. A breach names its environment, unless that is outside `visibility`."""
+    """Combine the health of several environments: unhealthy if any is, otherwise unmeasured if any is.
+
+    A breach is a measurement over its threshold. It names its environment, unless that is outside `visibility`.
+    """
     if len(healths) == 1:
         return healths[0].health
     breaches = []
@@ -115,12 +121,12 @@ def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility 
         if health.breaches:
             is_visible = visibility.includes(get_scope(environment))
             text = f"{environment}: {health.text}" if is_visible else "Another affected environment is unhealthy"
-            # Clear `metric` so that breaches of one metric in different environments are all reported.
+            # Report one breach per environment. Clear `metric`, or breaches of the same metric would be merged.
             breaches.append(replace(health.breaches[0], text=text, summary="", metric=""))
     if breaches:
         return Health(measurements=tuple(breaches))
-    if any(not entry.health.fresh for entry in healths):
-        return Health()  # unmeasured
+    if any(not entry.health.fresh for entry in healths):  # an environment has no recent measurement
+        return Health()
 
     # One passing measurement, relabelled, stands for all environments.
     passing_measurement = healths[0].health.fresh[0]

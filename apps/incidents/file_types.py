@@ -89,7 +89,10 @@ def detect_file_type(content: bytes) -> FileType:
 
 
 def _detect_zip_type(content: bytes) -> FileType:
-    """Distinguish office files and plain archives from executable ones. Zip member names are stored uncompressed."""
+    """Return the type of a zip-based file, rejecting Office macros and Java archives.
+
+    Zip member names are stored uncompressed, so they can be found in the raw bytes.
+    """
     if b"vbaProject.bin" in content:
         return FileType(rejection_reason="contains Office macros; save it without macros or as a PDF")
     if b"META-INF/MANIFEST.MF" in content:

@@ -122,7 +122,7 @@ def resolve_components(
         service = lookup.resolve_service(request, entry.service) if entry.service else primary
         component = resolve(service, "components", entry.name)
         entry_components.append(component)
-        impacts[component.pk] = entry.impact or ""
+        impacts[component.pk] = entry.impact or ""  # "" means that no impact is specified
     named_components = [resolve(primary, "component_names", name) for name in names]
     unique_components = list(dict.fromkeys(named_components + entry_components))
     return ComponentSelection(unique_components, impacts)

@@ -33,6 +33,7 @@ class IncidentEnvironment(ResponseSchema):
 
     @classmethod
     def from_model(cls, row: AffectedEnvironment) -> Self:
+        # The primary environment belongs to the incident's own service, so there is no need to load it again.
         service = row.incident.service if row.is_primary else row.environment.service
         return cls(
             id=row.environment_id,
