@@ -100,7 +100,10 @@ def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def current_readings(request: Request, pk: UUID) -> HttpResponse:
-    """Show the current readings of the triggers behind a rollback. Its approval request keeps the original ones."""
+    """Show the current metric values of the triggers that proposed this rollback.
+
+    The values at the time of the proposal are on its approval request.
+    """
     rollback = get_or_404(Rollback.objects.select_related("environment"), request, pk=pk)
     may(request.person, SEE_INTERNAL, rollback.environment).raise_if_denied()
     watch = Watch.objects.select_related("playbook__published").filter(proposals__rollback=rollback).first()

@@ -52,13 +52,17 @@ def poll_due_watches() -> int:
 
 
 def poll_watch(watch_id: UUID) -> bool:
-    """Poll one watch. Return False if it could not be claimed, for example because another worker has it."""
+    """Read a watch's trigger metrics, and propose or start a rollback if one is due.
+
+    Return False if the watch could not be claimed, for example because another worker has it.
+    """
     watch = _claim(watch_id)
     if watch is None:
         return False
     readings = {}
     for trigger in list_triggers(watch):
         readings[get_trigger_key(trigger)] = (trigger, _read_trigger(watch, trigger))
+    # The live release failing its verification also starts a rollback, if a pre-approval covers that.
     failure = trigger_response.find_pre_approved_failure(watch)
     states = _store_readings(watch, readings, has_failure=failure is not None)
     if not states:  # there are no triggers, the claim was lost, or monitoring has ended
@@ -69,7 +73,8 @@ def poll_watch(watch_id: UUID) -> bool:
         if is_handled:
             return True
 
-    # Act on at most one met trigger, preferring one in auto mode. Triggers that are off are ignored.
+    # Act on at most one trigger whose condition is met. Prefer AUTO mode, which may start the rollback by itself, to
+    # SUGGEST mode, which only requests approval. Triggers that are off are ignored.
     met_key_by_mode = {watch.modes.get(key, AUTO): key for key, state in states.items() if state.met}
     mode = AUTO if AUTO in met_key_by_mode else SUGGEST
     if mode in met_key_by_mode:
@@ -105,9 +110,12 @@ def _claim(watch_id: UUID) -> Watch | None:
 def _store_readings(
     claimed: Watch, readings: Mapping[str, tuple[Trigger, MetricReading]], *, has_failure: bool = False
 ) -> dict[str, TriggerState]:
-    """Store and return the trigger states. Return nothing if the claim was lost or monitoring has ended."""
+    """Evaluate each trigger against its new reading, and store and return the resulting states by trigger key.
+
+    `has_failure` means that the live release failed verification. Return {} if the claim was lost or monitoring ended.
+    """
     watch = Watch.objects.select_for_update().get(pk=claimed.pk)
-    is_claim_lost = watch.next_check_at != claimed.next_check_at
+    is_claim_lost = watch.next_check_at != claimed.next_check_at  # each claim sets its own `next_check_at`
     if is_claim_lost or watch.ended_at or watch.environment.archived_at:
         return {}
 
@@ -125,6 +133,6 @@ def _store_readings(
     watch.next_check_at = now + POLL_INTERVAL
     needs_rollback = has_failure or any(state.met for state in states.values())
     if not needs_rollback:
-        watch.problem = ""
+        watch.problem = ""  # the reason why the last rollback proposal failed no longer matters
     watch.save(update_fields=["trigger_states", "metric_histories", "checked_at", "next_check_at", "problem"])
     return states

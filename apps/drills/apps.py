@@ -48,7 +48,7 @@ class DrillsConfig(AppConfig):
 
         register_merge_blocker(lifecycle.get_merge_blocker)
 
-        # Pickers: choices for form fields.
+        # The form choices for the environments in which a drill can run.
         register_picker(
             "practice-places",
             pickers.get_drill_environments,

@@ -45,7 +45,8 @@ class StartForm(forms.Form):
         super().__init__(data)
         eligible = get_drill_environments(person, playbook.slug)
         required_roles = get_required_roles(playbook)
-        bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
+        picker = with_search_url(name="practice-places", context_key=playbook.slug, picker=eligible)
+        bind_pickers(self, environment=picker)
 
         # List the first few other environments, each with the connections that it lacks.
         eligible_ids = eligible.rows.order_by().values("pk")

@@ -45,6 +45,7 @@ def plan(playbook: Playbook, *, by: Person, day: date, leader: Person | None = N
         raise InvalidInputError("Select today or a future date.", field="day")
     if leader is not None and not leader.active:
         raise InvalidInputError(f"{leader.name} is deactivated. Select an active user.", field="leader")
+    # Drills with a `schedule` are unattended ones, which are managed separately.
     drill = Drill.objects.filter(playbook=playbook, schedule=None, state__in=sorted(OPEN_STATES)).first()
     if drill and drill.state != DrillState.PLANNED:
         raise ApplicationError(
@@ -75,6 +76,7 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
         )
     playbook = lock_playbook(playbook)
     _require_isolated_from_production(playbook, environment)
+    # Reuse the playbook's open drill, if any. Those with a `schedule` are unattended and start by themselves.
     drill = Drill.objects.filter(playbook=playbook, schedule=None, state__in=sorted(OPEN_STATES)).first()
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=timezone.localdate())
     drill.leader = drill.leader or by
@@ -115,9 +117,9 @@ def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
     if outcome not in Outcome.values:
         raise InvalidInputError(f"The outcome must be one of: {', '.join(Outcome.values)}.", field="outcome")
     lessons = clean_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
-    transition(drill, DrillState.HELD)
+    transition(drill, DrillState.HELD)  # completed
     if drill.incident and drill.incident.resolved_at is None:
-        lifecycle.resolve(drill.incident, by=by, anyway=True)
+        lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
     drill.outcome = outcome
     drill.lessons = lessons
     drill.ended_at = timezone.now()
@@ -137,7 +139,7 @@ def cancel(drill: Drill, *, by: Person, reason: str) -> Drill:
     reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.CALLED_OFF)
     if drill.incident and drill.incident.resolved_at is None:
-        lifecycle.resolve(drill.incident, by=by, anyway=True)
+        lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
     drill.ended_at = timezone.now()
     drill.save()
     _record_drill_event(events.CANCELLED, drill, by, reason=reason)
@@ -153,11 +155,12 @@ def _require_attended(drill: Drill) -> None:
 
 
 def _require_isolated_from_production(playbook: Playbook, environment: Environment) -> None:
-    """Raise if a step would act on an account that production uses, through whichever connection."""
+    """Raise `ApplicationError` if a playbook step would use a provider account or credential that production uses."""
     steps = get_definition(playbook.published).steps if playbook.published else ()
+    # Each action uses the environment's connection for a role, such as "hosting" or "database".
     action_roles = {step.role for step in steps if isinstance(step, ActionStep)}
-    production_uses = get_roles_reaching_production(environment)
-    production_use = next((use for role, use in production_uses.items() if role in action_roles), None)
+    production_use_by_role = get_roles_reaching_production(environment)
+    production_use = next((use for role, use in production_use_by_role.items() if role in action_roles), None)
     if production_use is None:
         return
     if production_use.shared_credential:
@@ -190,7 +193,7 @@ def lock_drill(drill: Drill) -> Drill:
 
 
 def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
-    """Return an error message if either incident belongs to a drill, which resolves it on ending. Otherwise ""."""
+    """Return why the incidents cannot be merged, or "". A drill keeps its own incident, to resolve it when it ends."""
     drill = Drill.objects.filter(incident__in=[duplicate, survivor]).select_related("incident").first()
     if drill is None or drill.incident is None:
         return ""

@@ -73,11 +73,11 @@ def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: 
     reason = f"{reminder_kind}:{upcoming.playbook.pk}:{upcoming.day}"  # the outbox's deduplication key
 
     queued_count = 0
-    if chat_connection := find_connection("chat", None, organisation.pk):
+    if chat_connection := find_connection("chat", subject=None, organisation_id=organisation.pk):
         queued_count += enqueue(chat_connection, text, reason=reason)
     if not leader or not leader.email:
         return queued_count
-    if email_connection := find_connection("mail", None, organisation.pk):
+    if email_connection := find_connection("mail", subject=None, organisation_id=organisation.pk):
         subject = f"Drill: {upcoming.playbook.name}"[:200]
         queued_count += enqueue(email_connection, text, subject=subject, recipients=[leader.email], reason=reason)
     return queued_count

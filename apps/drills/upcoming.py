@@ -50,7 +50,7 @@ class UpcomingDrill:
 
 
 def list_upcoming(organisation: Organisation) -> list[UpcomingDrill]:
-    """Return the next drill of every playbook that has one, earliest first. Two queries."""
+    """Return each playbook's next drill, earliest first, excluding unattended (`schedule`) drills. Two queries."""
     open_drills = Drill.objects.filter(organisation=organisation, schedule=None, state__in=sorted(OPEN_STATES))
     open_drills = open_drills.select_related("leader", "environment")
     drill_by_playbook = {drill.playbook_id: drill for drill in open_drills}

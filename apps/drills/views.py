@@ -116,7 +116,7 @@ def create_schedule(request: Request, slug: str) -> HttpResponse:
         try:
             schedules.create(playbook, form.cleaned_data["environment"], terms, by=request.person)
         except ForbiddenError:
-            raise
+            raise  # respond with 403 instead of a form error
         except ApplicationError as error:
             add_form_error(form, error)
         else:
@@ -242,5 +242,5 @@ def _build_detail_context(request: Request, drill: Drill, form: OutcomeForm) -> 
         "run_timings": list_run_timings(drill.incident),
         "form": form,
         "may_close": may_declare(request.person, drill.environment),
-        "is_open": drill.state in OPEN_STATES and not drill.schedule_id,
+        "is_open": drill.state in OPEN_STATES and not drill.schedule_id,  # an unattended drill closes itself
     }

@@ -19,7 +19,8 @@ def notify_of_result(schedule: DrillSchedule, drill: Drill) -> None:
     """Queue the drill's result and its reason."""
     result = "Skipped" if drill.is_skipped else Outcome(drill.outcome).label
     subject = f"{result}: drill of “{schedule.playbook.name}” in {schedule.environment}"
-    _notify(schedule, subject, drill.lessons, link=drill.get_absolute_url(), key=f"drill-result:{drill.pk}")
+    explanation = drill.lessons  # an unattended drill stores the summary of its result in this field
+    _notify(schedule, subject, explanation, link=drill.get_absolute_url(), key=f"drill-result:{drill.pk}")
 
 
 def notify_of_end(schedule: DrillSchedule, reason: str) -> None:

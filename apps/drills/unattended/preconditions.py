@@ -44,6 +44,7 @@ def get_production_blocker(definition: Definition, environment: Environment) -> 
     if environment.is_production:
         return f"{environment} is a production environment."
     drill_definition, _omitted_steps = DrillSteps(environment).select(definition)
+    # Each action uses the environment's connection for a role, such as "hosting" or "database".
     action_roles = {step.role for step in drill_definition.steps if isinstance(step, ActionStep)}
     shared_roles = sorted(action_roles & get_roles_reaching_production(environment).keys())
     if not shared_roles:
@@ -67,17 +68,18 @@ def get_playbook_blocker(definition: Definition, environment: Environment) -> st
         return f"Connect {role_names} in {environment} first."
 
     drill_steps = DrillSteps(environment)
-    drill_definition, _omitted_steps = drill_steps.select(definition)
+    drill_definition, _omitted_steps = drill_steps.select(definition)  # only the steps that a drill runs
     for step in drill_definition.steps:
         if isinstance(step, HumanStep | GateStep) or step.approvals:
             return f"The step “{step.name}” needs a person. Start an ad hoc drill instead."
         if drill_steps.has_lasting_effect(step):
             return f"The step “{step.name}” cannot be undone. Make it optional, or start an ad hoc drill instead."
 
+    # The playbook must both be declared as a release rollback and have an action that changes the live release.
     actions = (drill_steps.find_action(step) for step in drill_definition.steps)
-    switches_release = any(action.serves_traffic for action in actions if action)
-    is_release_rollback = drill_definition.kind == "rollback" and not drill_definition.keeps_release
-    if not is_release_rollback or not switches_release:
+    has_release_switch_action = any(action.serves_traffic for action in actions if action)
+    is_declared_release_rollback = drill_definition.kind == "rollback" and not drill_definition.keeps_release
+    if not is_declared_release_rollback or not has_release_switch_action:
         return f"{drill_definition.name} does not roll back to an earlier release. Start an ad hoc drill instead."
     return ""
 
@@ -101,6 +103,8 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
         return "The environment or one of its connections changed after the pre-approval was requested."
     if not all(may(schedule.owner, permission, environment) for permission in (DECLARE, PROPOSE)):
         return f"{schedule.owner.name} may no longer start drills in this environment."
+
+    # Compare who would have to approve a drill today with who was asked to.
     current_rule = pre_approvals.evaluate_start_policy(pre_approval.revision, environment, SEVERITY).as_plan()
     requested_rule = pre_approval.approval_request.rule
     if any(current_rule.get(key) != requested_rule.get(key) for key in APPROVER_KEYS):
@@ -124,7 +128,7 @@ def get_activity_blocker(drill: Drill, environment: Environment) -> str:
         return "A freeze is active."
     if environment.reservations.filter(released_at=None, until__gt=database_now()).exists():
         return "The environment is reserved."
-    if activity := find_blocker(environment, database_now()):
+    if activity := find_blocker(environment, database_now()):  # such as "the maintenance" or "the traffic split"
         return f"Drills do not start during {activity}."
     return ""
 
@@ -150,6 +154,7 @@ def get_plan_blocker(draft: PlanDraft) -> str:
         return f"The plan has a loss or a risk that a person must accept: {warnings[0]}"
     if any("approvals" in step for step in draft.steps):
         return "A step of the plan needs its own approval."
-    if not any(step.get("serves_traffic") and step["compensation"] for step in draft.steps):
+    has_undoable_release_switch = any(step.get("serves_traffic") and step["compensation"] for step in draft.steps)
+    if not has_undoable_release_switch:
         return "The plan has no step that switches the release and can be undone."
     return ""

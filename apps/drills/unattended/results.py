@@ -61,7 +61,7 @@ def complete(drill: Drill, outcome: Outcome, summary: str) -> None:
 
 @transaction.atomic
 def _follow(drill: Drill) -> bool:
-    """Close the drill if its run has ended or is stuck, otherwise supervise the run. Return True if it was closed."""
+    """Check on an unattended drill's rollback, and close the drill if that has ended or is stuck. True if closed."""
     drill = lifecycle.lock_drill(drill)
     if drill.state != DrillState.UNDER_WAY:
         return False
@@ -75,7 +75,7 @@ def _follow(drill: Drill) -> bool:
         return True
 
     if run.state in FINAL_STATES:
-        if _is_recovering(run):
+        if _is_recovering(run):  # wait for the errors that the drill itself caused to clear
             return False
         _record_result(drill, run)
         return True
@@ -83,8 +83,9 @@ def _follow(drill: Drill) -> bool:
     total_timeout_seconds = sum(run.steps.values_list("timeout_seconds", flat=True))
     is_overdue = elapsed > MAX_OVERRUN + timedelta(seconds=total_timeout_seconds)
     if not run.cancel_requested:
-        _supervise(run, is_overdue=is_overdue)
+        _supervise(run, is_overdue=is_overdue)  # stops the run if it is unsafe, overdue or needs an operator
         return False
+    # Cancellation was requested earlier, but the run has not stopped yet.
     if is_overdue or run.state == RollbackState.NEEDS_OPERATOR:
         _close(drill, Outcome.FAILED, f"{run.reference} could not be stopped. {run.reason}", is_restored=False)
         return True
@@ -111,7 +112,7 @@ def _has_other_release(run: Rollback) -> bool:
 
 
 def _is_recovering(run: Rollback) -> bool:
-    """Return True while errors from the drill itself may still prevent the resolution of its incident.
+    """Return True if closing the drill should wait, because errors that it caused would keep its incident open.
 
     Replacing a container fails a few requests, which count towards the error rate until they leave its window.
     """
@@ -120,30 +121,30 @@ def _is_recovering(run: Rollback) -> bool:
     if incident.resolved_at or database_now() - run.finished_at > MAX_RECOVERY_TIME:
         return False
     if run.state == RollbackState.SUPERSEDED or _describe_leftovers(run):
-        return False
+        return False  # the drill's changes were not undone, so report its result without waiting
     is_unhealthy = bool(environment_status.describe_breaches(incident, FULL_VISIBILITY))
     return is_unhealthy or environment_status.get_firing_alerts(incident).exists()
 
 
 def _record_result(drill: Drill, run: Rollback) -> None:
-    """Close the drill with an outcome and a summary derived from its finished run."""
-    leftovers = _describe_leftovers(run)
-    is_restored = not leftovers
+    """Close the drill with an outcome and a summary derived from its finished rollback."""
+    unrestored_warning = _describe_leftovers(run)  # "" if the environment is as it was before the drill
+    is_restored = not unrestored_warning
     failed_steps = list(run.steps.filter(state__in=[StepState.FAILED, StepState.UNKNOWN]))
     failures = " ".join(f"“{step.name}” failed: {as_sentence(step.message)}" for step in failed_steps)
-    restoration = f"{run.previous} is live, as before the drill." if is_restored else leftovers
+    environment_note = f"{run.previous} is live, as before the drill." if is_restored else unrestored_warning
 
     if run.state == RollbackState.SUCCEEDED and is_restored:
         summary = f"Rolled back to {run.target} and restored {run.previous}. {failures}"
-        complete(drill, Outcome.TROUBLE if failures else Outcome.WORKED, summary)
+        complete(drill, Outcome.TROUBLE if failures else Outcome.WORKED, summary)  # TROUBLE is "passed with issues"
     elif run.state == RollbackState.FAILED:
         cause = failures or run.reason
-        _close(drill, Outcome.FAILED, f"{cause} {restoration}", is_restored=is_restored)
+        _close(drill, Outcome.FAILED, f"{cause} {environment_note}", is_restored=is_restored)
     elif run.state == RollbackState.SUPERSEDED:
         skip(drill, f"{run.reason} The changes were not undone. {_summarize_changes(run)}")
-    else:
-        outcome = Outcome.FAILED if leftovers or failures else ""  # no outcome marks the drill as skipped
-        summary = f"{run.reference}: {run.get_state_display()}. {run.reason} {restoration}"
+    else:  # for example, the run was cancelled, or it succeeded without restoring the environment
+        outcome = Outcome.FAILED if not is_restored or failures else ""  # no outcome marks the drill as skipped
+        summary = f"{run.reference}: {run.get_state_display()}. {run.reason} {environment_note}"
         _close(drill, outcome, summary, is_restored=is_restored)
 
 
@@ -151,7 +152,7 @@ def _describe_leftovers(run: Rollback) -> str:
     """Describe how the environment may differ from before the run, or return "" if it was restored."""
     changes = _summarize_changes(run)
     environment = Environment.objects.select_related("live").get(pk=run.environment_id)
-    pin = get_active_pin(environment)
+    pin = get_active_pin(environment)  # a pin keeps the environment on the release that it was rolled back to
     is_pinned_by_run = pin is not None and pin.rollback_id == run.pk
     if not changes and not is_pinned_by_run:
         return ""
@@ -169,7 +170,11 @@ def _summarize_changes(run: Rollback) -> str:
 
 @transaction.atomic
 def _close(drill: Drill, outcome: str, summary: str, *, is_restored: bool = True) -> None:
-    """Record the result, or a skipped drill if `outcome` is empty. The incident stays open unless `is_restored`."""
+    """Record an unattended drill's outcome, and notify its owner unless it passed cleanly.
+
+    An empty `outcome` means that the drill was skipped. `is_restored` means that the environment is as it was before
+    the drill. If it is not, the drill's incident stays open.
+    """
     locked_drill = lifecycle.lock_drill(drill)
     if locked_drill.state not in OPEN_STATES:
         return
@@ -183,7 +188,7 @@ def _close(drill: Drill, outcome: str, summary: str, *, is_restored: bool = True
     transition(locked_drill, DrillState.HELD if outcome else DrillState.CALLED_OFF)
     locked_drill.outcome = outcome
     locked_drill.ended_at = database_now()
-    locked_drill.lessons = single_line_summary[: lifecycle.MAX_TEXT_LENGTH]
+    locked_drill.lessons = single_line_summary[: lifecycle.MAX_TEXT_LENGTH]  # holds an unattended drill's summary
     locked_drill.save()
 
     details: dict[str, Any] = {"playbook": schedule.playbook.name, "incident": locked_drill.incident_id}
@@ -195,7 +200,8 @@ def _close(drill: Drill, outcome: str, summary: str, *, is_restored: bool = True
 
     if schedule.every_days is None:
         pre_approvals.end(schedule.pre_approval, by=SYSTEM, reason="its only drill has ended")
-    if outcome != Outcome.WORKED or incident_note:
+    passed_cleanly = outcome == Outcome.WORKED and not incident_note
+    if not passed_cleanly:
         notifications.notify_of_result(schedule, locked_drill)
 
 

@@ -90,6 +90,7 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
     revision = _require_schedulable(playbook, environment)
     lock_rules_shared(playbook.organisation_id)
     policy_decision = _require_approvable(revision, environment, by)
+
     schedule = DrillSchedule(
         organisation_id=playbook.organisation_id,
         playbook=playbook,
@@ -105,6 +106,7 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
         until=terms.get_expiry(now),
         configuration_hash=preconditions.fetch_configuration_hash(environment),
     )
+    # The votes apply to exactly this `content`: the playbook revision, the environment's configuration and the timing.
     pre_approval.approval_request = approval_requests.request_approval(
         organisation=by.organisation,
         kind=APPROVAL_KIND,
@@ -198,8 +200,8 @@ def _require_schedulable(playbook: Playbook, environment: Environment) -> Revisi
 def _require_approvable(revision: Revision, environment: Environment, requester: Person) -> PolicyDecision:
     """Return the approval policy for starting the drill, or raise `ApplicationError` if no one could approve it."""
     policy_decision = pre_approvals.evaluate_start_policy(revision, environment, preconditions.SEVERITY)
-    blockers = get_approval_blockers(environment, requester, policy_decision, ())
-    reason = blockers.start
+    blockers = get_approval_blockers(environment, requester, policy_decision, steps=())
+    reason = blockers.start  # only the start needs approval, because unattended drills allow no step approvals
     if reason:
         raise ApplicationError(
             f"No drill was scheduled because no one could approve it. {reason} You can start an ad hoc drill instead.",

@@ -65,7 +65,7 @@ def _start(schedule: DrillSchedule) -> bool:
 
 
 def _find_target(schedule: DrillSchedule) -> Deployment | None:
-    """Refresh the live release and return the default target."""
+    """Ask the hosting provider what is live now, and return the deployment that the drill should roll back to."""
     if schedule.environment.archived_at:
         return None
     environment = host_polling.poll_now(schedule.environment)
@@ -78,8 +78,9 @@ def _claim(schedule: DrillSchedule, target: Deployment | None) -> Drill | None:
     """Create the due drill, either started or skipped. Return None if another worker has claimed it."""
     due_at = schedule.next_run_at
     assert due_at is not None
-    # The lock makes a drill of another schedule in this environment wait until it can see this drill's incident.
+    # Serialise drills in this environment, so that the next one sees this drill's incident.
     detections.lock_environment(schedule.environment)
+    # Advancing `next_run_at` claims this occurrence, because only one worker's update can match the old value.
     unclaimed = DrillSchedule.objects.active().filter(pk=schedule.pk, next_run_at=due_at)
     claimed_count = unclaimed.update(next_run_at=_get_next_run_time(schedule))
     if not claimed_count:
@@ -130,6 +131,7 @@ def _skip_if_blocked(drill: Drill, schedule: DrillSchedule) -> bool:
 
 
 def _get_temporary_blocker(drill: Drill, schedule: DrillSchedule) -> str:
+    """Return why this occurrence of the drill must be skipped although later ones may run, or ""."""
     assert drill.scheduled_at is not None
     if schedule.pre_approval.approval_request.state != ApprovalState.GRANTED:
         return "The pre-approval has not been granted yet."
@@ -165,17 +167,19 @@ def _plan_and_run(drill: Drill, target: Deployment) -> None:
     elif reason := preconditions.get_plan_blocker(draft):
         results.skip(drill, reason)
     else:
-        findings: list[Finding] = [{"level": "ok", "text": PLAN_NOTE}, *draft.findings]
+        drill_notice: Finding = {"level": "ok", "text": PLAN_NOTE}  # tells readers of the plan that this is a drill
+        findings = [drill_notice, *draft.findings]
         _run(drill, proposal_input, replace(draft, findings=findings))
 
 
 def _describe_unreadable_step(draft: PlanDraft) -> str:
     """Describe the first step that cannot be undone because its current state could not be read, or return ""."""
     for step in draft.steps:
-        needs_baseline = step["kind"] == "action" and not step.get("turns_off") and step["role"] != CACHE_ROLE
-        if not needs_baseline:
+        # Only actions are undone, except those that act on a cache or turn off a temporary mode such as maintenance.
+        needs_undo = step["kind"] == "action" and not step.get("turns_off") and step["role"] != CACHE_ROLE
+        if not needs_undo:
             continue
-        # "baseline" has the current state of each part of the step that could be read.
+        # "parts" lists the items that the step changes, and "baseline" has the current state of each readable one.
         if all(part in step["baseline"] for part in step["parts"]):
             continue
         message = f"The state that “{step['name']}” would change could not be read."
