@@ -65,9 +65,9 @@ class Health:
 
     @property
     def synthetic_error_percent(self) -> float | None:
-        """The error rate that the synthetic check measured, which the incident's chart shows. None unless fresh."""
+        """The error rate from a recent synthetic check, or None if there is none."""
         for measurement in self.fresh:
-            is_synthetic = bool(measurement.summary)  # only the charted measurement has a summary
+            is_synthetic = bool(measurement.summary)  # only the synthetic check sets a summary
             if measurement.metric == ERROR_RATE and is_synthetic:
                 return measurement.value
         return None

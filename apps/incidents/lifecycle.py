@@ -57,9 +57,12 @@ def declare(
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
-    `started_at` defaults to now. `detected` means that a signal declared it; an environment can have only one such open
-    incident. `environments`, `components` and `clients` are what else it affects. With `resolved_at` it is a past
-    incident: it is created resolved, and no one is notified. Raises `ForbiddenError` or `InvalidInputError`.
+    - `started_at` defaults to now.
+    - `resolved_at` records a past incident: it is created resolved, and no one is notified.
+    - `detected` means that monitoring declared it. An environment can have only one such open incident.
+    - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
+
+    Raises `ForbiddenError` or `InvalidInputError`.
     """
     may_declare(by, environment).raise_if_denied()
     _validate_service_and_environment(organisation, service, environment)
@@ -152,10 +155,10 @@ def assign_command(incident: Incident, *, by: Principal, commander: Person) -> I
 def change_severity(
     incident: Incident, *, by: Actor, severity: str, reason: str = "", judged_with: Sequence[Person] = ()
 ) -> Incident:
-    """Set the severity, with a reason and the people who assessed it with `by`. Also allowed once resolved.
+    """Set the severity, even on a resolved incident. `judged_with` lists the people who assessed it with `by`.
 
-    If the severity is unchanged, only the joint assessment is logged. Raises `InvalidInputError` for an unknown
-    severity.
+    An unchanged severity is logged as a confirmation, but only if others took part. Raises `InvalidInputError` for an
+    unknown severity.
     """
     incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
@@ -175,7 +178,7 @@ def change_severity(
         if assessor_names:
             record_event(events.SEVERITY_CONFIRMED, incident, details, by=by, incident=incident, severity=new_severity)
         return incident
-    may_reassess(by, incident).raise_if_denied()
+    may_reassess(by, incident).raise_if_denied()  # severity determines who must approve unfinished rollbacks
     incident.severity = new_severity
     incident.save(update_fields=["severity"])
     record_event(
@@ -191,7 +194,7 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
     may_lead(by, incident).raise_if_denied()
     if incident.privacy_at_risk == at_risk:
         return incident
-    may_reassess(by, incident).raise_if_denied()
+    may_reassess(by, incident).raise_if_denied()  # also needs permission wherever a rollback is unfinished
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
     risk_label = "at risk" if at_risk else "not at risk"
@@ -204,9 +207,10 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
 def identify(
     incident: Incident, *, by: Principal, suspect: Deployment | None = None, reason: str = "", no_release: bool = False
 ) -> Incident:
-    """Mark the cause as identified, optionally naming the suspect release, or stating that `no_release` caused it.
+    """Mark the incident's cause as identified.
 
-    The suspect can be changed or withdrawn later, even after the incident is resolved.
+    Pass `suspect` to blame a release, or `no_release=True` to clear the releases that were blamed earlier. Both are
+    allowed even after the incident is resolved.
     """
     incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
@@ -214,7 +218,7 @@ def identify(
         raise InvalidInputError("This release was never deployed to an affected environment.", field="suspect")
     cleared_suspects = _list_visible_causes(incident, by) if no_release else []
     if not suspect and not cleared_suspects:
-        _lock_active(incident)  # raises for a resolved incident, on which only the suspect may change
+        _lock_active(incident)  # called only to reject a resolved incident, since no suspect is being changed
 
     for release in cleared_suspects:
         _record_suspect_event(events.SUSPECT_CLEARED, incident, release, by, reason)
@@ -273,9 +277,8 @@ def resolve(
 ) -> Incident:
     """Resolve the incident as of `resolved_at`, by default now. Stakeholders see the resolution; the note is internal.
 
-    Raises `ApplicationError` while a rollback is running, while something that a rollback enabled is still on, while
-    an affected environment's threshold is breached, or while an alert is firing. `anyway` overrides the last two
-    checks, which is then written to the audit log.
+    Raises `ApplicationError` while a rollback is running, or while a temporary measure that it enabled is still on.
+    Also raises it for a breached health threshold or a firing alert, unless `anyway` is set; that override is audited.
     """
     incident = scope.lock(incident)
     may_resolve(by, incident).raise_if_denied()
@@ -296,7 +299,7 @@ def resolve(
             state=incident.state,
             broken=breaches,
             firing=firing,
-            confirm="anyway",
+            confirm="anyway",  # the parameter that overrides this error
         )
 
     transition(incident, IncidentState.RESOLVED)
@@ -313,7 +316,7 @@ def resolve(
     if firing:
         record_event(events.RESOLVED_WHILE_FIRING, incident, by=by, incident=incident)
     record_event(events.RESOLVED, incident, by=by, incident=incident)
-    if resolved_at:
+    if resolved_at:  # an explicit end time differs from the event's timestamp, so log it separately
         _record_end_time(incident, by=by)
     return incident
 
@@ -383,12 +386,15 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
 
 
 def _record_breaches(incident: Incident, *, by: Actor) -> None:
-    """Log the breached thresholds. An additional environment has its own event, hidden from those who cannot see it."""
-    healths = environment_status.list_health(incident)
+    """Record in the audit log which health thresholds were still breached when the incident was resolved.
+
+    Each additional environment gets a separate event, so that it can be hidden from users without access to it.
+    """
+    environment_healths = environment_status.list_health(incident)
     primary_only = Visibility(environments=frozenset({incident.environment_id}))
-    summary = environment_status.combine_health(healths, primary_only).text
-    record_event(events.RESOLVED_WHILE_UNHEALTHY, incident, by=by, incident=incident, broken=summary)
-    _primary_health, *additional_healths = healths
+    primary_breaches = environment_status.combine_health(environment_healths, primary_only).text
+    record_event(events.RESOLVED_WHILE_UNHEALTHY, incident, by=by, incident=incident, broken=primary_breaches)
+    _primary_health, *additional_healths = environment_healths
     for environment, health in additional_healths:
         if health.breaches:
             details = {"environment": str(environment), "breaches": health.text}
@@ -402,7 +408,7 @@ def _record_end_time(incident: Incident, *, by: Actor) -> None:
 
 
 def _list_visible_causes(incident: Incident, person: Principal) -> list[Deployment]:
-    """Return the suspects of the incident and its duplicates, or none if the person cannot see them all."""
+    """Return the releases blamed for the incident or its merged duplicates, or [] if the person cannot see them all."""
     merged_causes = release_evidence.get_causes().filter(merged_into=incident)
     suspects = list(Deployment.objects.filter(Q(pk=incident.suspect_id) | Q(pk__in=merged_causes.values("suspect"))))
     visibility = get_visibility(person)

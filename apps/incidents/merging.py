@@ -126,9 +126,10 @@ class MergePreview:
 
 
 def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> MergePreview:
-    """Return what `merge` would change, or raise what it would raise."""
+    """Return what merging `duplicate` into `survivor` would change. Raises the same errors as `merge`."""
     _validate(duplicate, survivor, by=by)
 
+    # Include environments that are hidden from the user, because the merge would move those too.
     survivor_environment_ids = scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY))
     duplicate_rows = scope.list_affected(scope.for_viewer(duplicate, FULL_VISIBILITY))
     added_rows = [row for row in duplicate_rows if row.environment_id not in survivor_environment_ids]
@@ -138,17 +139,16 @@ def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> 
     for row in added_rows:
         scope.require_can_affect(survivor, row.environment, by=by)
 
-    # A mark records one affected component or client.
-    survivor_keys = {(mark.component_id, mark.client_id) for mark in survivor.affected.all()}
-    added_marks = [
-        mark for mark in duplicate.affected.all() if (mark.component_id, mark.client_id) not in survivor_keys
+    survivor_keys = {(impact.component_id, impact.client_id) for impact in survivor.affected.all()}
+    added_components_and_clients = [
+        impact for impact in duplicate.affected.all() if (impact.component_id, impact.client_id) not in survivor_keys
     ]
 
     changes = _combine_details(duplicate, survivor)
     affects_approval_rules = any(name in RULE_FIELDS for name in changes)
     if affects_approval_rules:
         may_reassess(by, survivor).raise_if_denied()
-    return MergePreview(duplicate, survivor, changes, environments=added_rows, marks=added_marks)
+    return MergePreview(duplicate, survivor, changes, environments=added_rows, marks=added_components_and_clients)
 
 
 @transaction.atomic
@@ -173,13 +173,14 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
     )
     _apply_details(preview, by=by)
     _merge_affected(preview, by=by)
-    for handler in _handlers:
+    for handler in _handlers:  # registered by other apps to move their rows to the survivor
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):
         approval_requests.void(
             approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}"
         )
 
+    # Find earlier duplicates whose suspected release was ruled out. This relies on the fields overwritten below.
     withdrawn_duplicates = release_evidence.list_withdrawn_duplicates(duplicate)
     now = database_now()
     # Repoint the duplicate's own duplicates, so that merges never form a chain.
@@ -204,7 +205,8 @@ def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None
     for incident in (duplicate, survivor):
         may_lead(by, incident).raise_if_denied()
         may(by, SEE_INTERNAL, incident).raise_if_denied()
-    may_reassess(by, duplicate).raise_if_denied()  # checked early, because a blocker's message can name a run
+    # Check access to the duplicate's unfinished rollbacks first, because an error message below may name one.
+    may_reassess(by, duplicate).raise_if_denied()
 
     if duplicate.pk == survivor.pk:
         raise InvalidInputError("An incident cannot be merged into itself. Nothing was changed.", field="into")
@@ -255,12 +257,12 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
 
 
 def _apply_details(preview: MergePreview, *, by: Principal) -> None:
-    """Change the survivor's details and log each change."""
+    """Apply a merge's field changes to the surviving incident, and record each in the audit log."""
     survivor = preview.survivor
     changes = preview.changes.copy()
     severity = changes.pop("severity", None)
     privacy_at_risk = changes.pop("privacy_at_risk", None)
-    suspect = changes.pop("suspect", None)
+    suspect = changes.pop("suspect", None)  # the release suspected of causing the incident
     reason = f"merged with {preview.duplicate.reference}"
 
     if severity:
@@ -281,13 +283,16 @@ def _apply_details(preview: MergePreview, *, by: Principal) -> None:
             incident=survivor,
             release=suspect.version,
             because=f": {reason}",
-            named_at=release_evidence.get_naming_time(preview.duplicate),
+            named_at=release_evidence.get_naming_time(preview.duplicate),  # when it was blamed in the duplicate
         )
     corrections.correct(survivor, by=by, **changes)
 
 
 def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
-    """Add the duplicate's environments, components and clients. Where both have one, the worse impact applies."""
+    """Add the duplicate's affected environments, components and clients to the surviving incident.
+
+    An environment that both incidents affect gets the worse impact and the later recovery time.
+    """
     scope.add_environments(preview.survivor, [row.environment for row in preview.environments], by=by)
     duplicate = preview.duplicate
     survivor = scope.lock(preview.survivor)  # reloaded, with its new severity
@@ -297,7 +302,8 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
         survivor_row = survivor_rows[duplicate_row.environment_id]
         impact = duplicate_row.effective_impact
         recovered_at = duplicate_row.recovered_at or duplicate.resolved_at
-        if duplicate_row.environment_id not in added_ids:
+        is_affected_by_both = duplicate_row.environment_id not in added_ids
+        if is_affected_by_both:
             impact = _get_worse(impact, survivor_row.effective_impact)
             recovered_at = _combine_recovery_times(recovered_at, survivor_row.recovered_at)
 
@@ -306,7 +312,7 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
             survivor_row.impact = "" if is_default else impact  # a blank impact follows the severity
         survivor_row.recovered_at = recovered_at
         survivor_row.save()
-    _merge_marks(duplicate, survivor)
+    _merge_components_and_clients(duplicate, survivor)
 
 
 def _combine_recovery_times(first: datetime | None, second: datetime | None) -> datetime | None:
@@ -314,18 +320,21 @@ def _combine_recovery_times(first: datetime | None, second: datetime | None) -> 
     return max(first, second) if first and second else None
 
 
-def _merge_marks(duplicate: Incident, survivor: Incident) -> None:
-    """Copy the affected components and clients. Where the survivor has set an impact, the worse of the two applies."""
-    for mark in duplicate.affected.all():
+def _merge_components_and_clients(duplicate: Incident, survivor: Incident) -> None:
+    """Copy the duplicate's affected components and clients to the surviving incident.
+
+    If the survivor already has an explicit impact for one, the worse impact wins. A blank impact follows the severity.
+    """
+    for affected in duplicate.affected.all():
         existing, _ = IncidentImpact.objects.get_or_create(
             organisation_id=survivor.organisation_id,
             incident=survivor,
-            component=mark.component,
-            client=mark.client,
-            defaults={"impact": mark.impact},
+            component=affected.component,
+            client=affected.client,
+            defaults={"impact": affected.impact},
         )
-        if existing.impact and existing.impact != mark.impact:
-            duplicate_impact = mark.impact or IMPACT_BY_SEVERITY[duplicate.severity]
+        if existing.impact and existing.impact != affected.impact:
+            duplicate_impact = affected.impact or IMPACT_BY_SEVERITY[duplicate.severity]
             existing.impact = _get_worse(existing.impact, duplicate_impact)
             existing.save(update_fields=["impact"])
 

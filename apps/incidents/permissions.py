@@ -39,7 +39,10 @@ def may_resolve(by: Actor, incident: Incident) -> PermissionResult:
 
 
 def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Any]) -> PermissionResult:
-    """Check that `by` may lead the incident and declare in each run's environment. A denial does not reveal the run."""
+    """Check that `by` may manage the incident, and may declare incidents in the environment of every rollback run.
+
+    The denial message does not identify the run, because `by` may not be allowed to see it.
+    """
     permission = may_lead(by, incident)
     if not permission:
         return permission

@@ -49,9 +49,10 @@ class IncidentPicker(QuerySetPicker):
 
 
 def get_merge_targets(person: Person, duplicate_number: str) -> IncidentPicker:
-    """Return the other incidents that the person may lead, open ones first, then the most recent."""
+    """Return the incidents into which the person may merge the duplicate, open ones first, then the most recent."""
     excluded_number = parse_reference(duplicate_number) or 0  # no incident has the number 0
     incidents = Incident.objects.visible_to(person).unmerged().exclude(number=excluded_number)
+    # Merging requires both access to the target's internal details and permission to declare incidents in its scope.
     incidents = filter_by_visibility(incidents, get_internal_visibility(person))
     incidents = filter_by_visibility(incidents, get_visibility(person, DECLARE))
     open_first = F("resolved_at").desc(nulls_first=True)

@@ -16,10 +16,10 @@ from apps.timeline.models import Event
 
 
 def get_causes() -> QuerySet[Incident]:
-    """Return the incidents whose suspect release counts as a cause, which excludes drills and false alarms.
+    """Return the incidents whose suspected release counts as a real cause, excluding drills and false alarms.
 
-    A merged duplicate is annotated with the number, service and environment of the incident that it was merged into.
-    The duplicate never changes, so its suspect counts until that incident's cause is corrected.
+    A merged duplicate still counts, unless the surviving incident's suspect was changed or cleared after the merge.
+    The `cause_*` annotations identify the surviving incident, or the incident itself if it was not merged.
     """
     is_merged_into_false_alarm = _match_false_alarm("merged_into__")
     incidents = Incident.objects.filter(_match_real(), ~is_merged_into_false_alarm, ~_match_withdrawn())
@@ -43,7 +43,7 @@ def list_withdrawn_duplicates(incident: Incident) -> list[int]:
 
 
 def _select_naming_time() -> Coalesce:
-    """Select when the outer incident's suspect was last named, or else when the incident was declared."""
+    """Return an Incident annotation for when a release was last blamed for it, defaulting to its declaration time."""
     suspect_events = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name).order_by("-occurred_at")
     # A suspect that was inherited in a merge keeps its original time, which the event stores as `named_at`.
     inherited_time = Cast(KT("details__named_at"), DateTimeField())
@@ -53,14 +53,17 @@ def _select_naming_time() -> Coalesce:
 
 
 def _match_withdrawn() -> Q:
-    """Match merged duplicates whose suspect no longer counts, because the surviving incident's cause was corrected."""
-    # An event with `named_at` records a suspect inherited in a merge, which is not a correction.
+    """Match merged incidents whose suspected release has been withdrawn as a cause.
+
+    That happens when, after the merge, someone changes or clears the suspect of the incident they were merged into.
+    """
+    # Events with `named_at` only copy a suspect during a merge, so they are not corrections.
     corrections = Event.objects.filter(
         incident=OuterRef("merged_into"),
         kind__in=[events.SUSPECTED.name, events.SUSPECT_CLEARED.name],
         occurred_at__gt=OuterRef("merged_at"),
     ).exclude(details__has_key="named_at")
-    # If the surviving incident was later merged itself, its merge event lists the duplicates withdrawn until then.
+    # A second merge overwrites `merged_into` and `merged_at`, so its event lists the earlier withdrawals.
     later_merges = Event.objects.filter(
         incident__merged_into=OuterRef("merged_into"),
         kind=events.MERGED.name,
@@ -70,7 +73,10 @@ def _match_withdrawn() -> Q:
 
 
 def list_impacts() -> list[QuerySet[Incident] | QuerySet[AffectedEnvironment]]:
-    """Return the incidents, and the additional environments that they affect, with when the impact began and ended."""
+    """Return two querysets annotated with `impact_start` and `impact_end`: incidents and their affected environments.
+
+    Drills, false alarms and merged duplicates are excluded.
+    """
     primary = Incident.objects.filter(_match_real(), merged_into=None)
     additional = AffectedEnvironment.objects.filter(_match_real("incident__"), incident__merged_into=None)
     return [

@@ -32,7 +32,8 @@ MAX_NAMED_ENVIRONMENTS = 10
 def list_affected(incident: Incident) -> list[AffectedEnvironment]:
     """Return the affected environments: the primary, then the visible additional ones, ordered by name.
 
-    The primary's row may be unsaved. Costs queries unless `affected_environments` is prefetched.
+    The primary environment has no stored row until its impact or recovery is set, so an unsaved one may be returned.
+    Prefetch `affected_environments` to avoid queries.
     """
     primary = next((row for row in incident.affected_environments.all() if row.is_primary), None)
     if primary is None:
@@ -92,7 +93,10 @@ def build_run_filter(incident: Incident, field: str) -> Q:
 
 
 def require_full_view(incident: Incident) -> None:
-    """Raise `ForbiddenError` if the viewer cannot see every environment and run, for documents that cover them all."""
+    """Raise `ForbiddenError` unless the viewer can see all of the incident's environments and rollback runs.
+
+    `incident` carries the visibility of the user it was loaded for, which filters `get_environment_ids` and `get_runs`.
+    """
     if incident.viewer_visibility.unrestricted:
         return
     all_environment_ids = get_environment_ids(for_viewer(incident, FULL_VISIBILITY))
@@ -112,16 +116,17 @@ def for_viewer(incident: Incident, visibility: Visibility) -> Incident:
 
 
 def focus_on(incident: Incident, environment: Environment) -> Incident:
-    """Return a copy of the incident that has `environment` as its primary, for code that reads one environment.
+    """Return an in-memory copy of a multi-environment incident, with `environment` as its primary environment.
 
-    Charts, suspects, advice and planning take such a copy. Do not save it, check permissions against it, or pass it
-    to the other functions of this module.
+    This is for code that reads only `incident.environment`, such as charts and rollback planning. Do not save the copy,
+    check permissions against it, or pass it to the other functions of this module.
     """
     focused = copy(incident)
     focused.environment = environment
     focused.service = environment.service
     is_additional = environment.pk != incident.environment_id
     if is_additional and incident.suspect_id:
+        # Keep the suspected release only if it was deployed to this environment.
         is_deployed_here = incident.suspect.environment_id == environment.pk  # type: ignore[union-attr]
         focused.suspect = incident.suspect if is_deployed_here else None
     return focused

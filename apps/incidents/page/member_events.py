@@ -61,11 +61,12 @@ class FoldDetails(EventDetails):
 
 
 def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMember]) -> list[Event]:
-    """Collapse similar events of a rollback group's members into one event each, latest first.
+    """Collapse similar timeline events from a multi-environment rollback into one event each, latest first.
 
-    `members` are the group's runs, with `environment` loaded. The returned events are unsaved copies. One query.
+    `members` are its per-environment runs, with `environment` loaded. Returns unsaved copies and runs one query.
     """
     runs_by_id = {str(member.pk): member for member in members}
+    # A joint approval decides the approval requests of several runs together.
     joint_requests = ApprovalRequest.objects.filter(
         incident__in={member.incident_id for member in members}, joint__isnull=False
     )
@@ -76,7 +77,7 @@ def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMe
         joint_titles[str(request_id)] = joint_title
 
     folds: list[list[Event]] = []  # a fold is a list of similar events that are shown as one
-    open_folds: dict[Hashable, list[Event]] = {}
+    latest_fold_by_key: dict[Hashable, list[Event]] = {}
     for event in _drop_repeated_alerts(latest_events):
         run = runs_by_id.get(event.subject_id)
         # The group or joint approval request that the event's subject belongs to, if any.
@@ -84,12 +85,12 @@ def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMe
         if decision_id and event.kind in OMITTED_KINDS:
             continue
         key = _get_fold_key(event, run, decision_id)
-        fold = open_folds.get(key) if key else None
+        fold = latest_fold_by_key.get(key) if key else None  # an event without a key is never collapsed
         # A second event about the same subject is a recurrence, so it starts a new fold.
         if fold is None or any(folded.subject_id == event.subject_id for folded in fold):
             fold = []
             folds.append(fold)
-            open_folds[key] = fold
+            latest_fold_by_key[key] = fold
         fold.append(event)
 
     summaries = []
@@ -100,9 +101,9 @@ def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMe
 
 
 def _drop_repeated_alerts(latest_events: Iterable[Event]) -> Iterator[Event]:
-    """Yield the events, latest first, keeping only the latest of a group's consecutive requests for an operator.
+    """Yield the events, latest first, dropping all but the latest of consecutive "operator needed" events.
 
-    A group repeats the request for each member that stops, and the latest one names them all.
+    A rollback group records that event each time one of its runs stops, and the latest one names all stopped runs.
     """
     last_kind_by_subject: dict[str, str] = {}
     for event in latest_events:
@@ -122,6 +123,7 @@ def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | Non
     if run and event.kind not in FOLDED_RUN_KINDS:
         return None
     if run:
+        # Runs are combined only within one stage of the group, and only if their event details match.
         return (decision_id, run.group_stage, event.kind, (details.stage, details.loss))
     if decision_id or event.kind in FOLDED_SIDE_EFFECT_KINDS:
         return (decision_id, event.kind, event.actor_id, details.service, details.version)
@@ -129,17 +131,23 @@ def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | Non
 
 
 def _summarise(fold: Sequence[Event], run: GroupMember | None, joint_title: str) -> Event:
-    """Return a copy of the first of several similar events, with their count or its environment added to the text."""
+    """Return one event to represent the similar events in `fold`, with a suffix such as "(3 environments)".
+
+    `run` is the rollback run that the first event is about, if any. If it is about a jointly decided approval request,
+    `joint_title` is the shared title, which replaces the request's own in the text.
+    """
     event = copy(fold[0])
     title = FoldDetails.parse(event.details).title
     if joint_title and title:
         event.text = event.text.replace(title, joint_title)
 
     if len(fold) == 1:
+        # Name the environment only for a run's event that has no title to identify it.
         if run is None or title is not None:
             return event
         suffix = str(run.environment)
     else:
+        # Text that is specific to one run gets "and N more"; text that applies to all gets "N environments".
         has_run_title = run is not None and title is not None
         describes_single_member = has_run_title or event.kind in FOLDED_SIDE_EFFECT_KINDS
         suffix = f"and {len(fold) - 1} more" if describes_single_member else f"{len(fold)} environments"

@@ -22,7 +22,7 @@ def get_recovery_deadline(incident: Incident) -> datetime:
 
 
 def get_recovered_at(incident: Incident) -> datetime | None:
-    """Return when monitoring last began, if the incident is being monitored and all is healthy; else None."""
+    """Return when the incident last entered MONITORING, or None unless it is still there, healthy and mitigated."""
     if incident.state != IncidentState.MONITORING or get_overall_health(incident).state != "in_order":
         return None
     if not all(status.is_mitigated for status in list_statuses(incident)):
@@ -60,7 +60,7 @@ def build_header_context(incident: Incident, current_tab: str = "") -> dict[str,
 
 
 def build_header(incident: Incident, current_tab: str, *, recovered_at: datetime | None) -> dict[str, object]:
-    """Like `build_header_context`, for a page that has already loaded the recovery time. Runs no query."""
+    """Return the incident header's template context, with a countdown to the recovery deadline. Runs no query."""
     deadline = get_recovery_deadline(incident)
     is_counting_down = incident.resolved_at is None and timezone.now() < deadline and recovered_at is None
     return {
@@ -76,7 +76,7 @@ def build_header(incident: Incident, current_tab: str, *, recovered_at: datetime
 
 
 def format_error_rate(percent: float | None) -> str:
-    """Format an error rate in plain language: as a fraction down to one in ten, and as a percentage below that."""
+    """Describe an error rate in plain language: 70 as "7 in 10", 25 as "1 in 4", and rates below 9 as a percentage."""
     if percent is None or percent <= 0:
         return ""
     if percent >= 95:

@@ -219,7 +219,10 @@ def _build_entries(
     is_last_page: bool,
     filters: TimelineFilter | None = None,
 ) -> list[Entry]:
-    """Return a page's entries, newest first, with notes in their current text and backdated ones at their own time."""
+    """Convert a page of events to timeline entries, newest first.
+
+    A note shows its latest text. A backdated note is placed at the time it describes, not the time it was written.
+    """
     if not audience.startswith(INTERNAL):  # notes are internal
         return [build_entry(event) for event in events]
     unlisted_notes = {}
@@ -230,15 +233,15 @@ def _build_entries(
 
     entries = []
     for event in events:
-        source_note = None
-        if event.subject_kind == "note":
-            source_note = unlisted_notes.pop(event.subject_id, None)
-        if source_note is None:
+        note = unlisted_notes.get(event.subject_id) if event.subject_kind == "note" else None
+        if note is None:
             entries.append(build_entry(event))
-        elif source_note.backdated:
-            unlisted_notes[event.subject_id] = source_note  # listed below, at its own time
+            continue
+        del unlisted_notes[event.subject_id]
+        if note.backdated:
+            unlisted_notes[event.subject_id] = note  # requeue it in event order, to be listed below
         else:
-            entries.append(replace(build_entry(event), note=source_note.text, source_note=source_note))
+            entries.append(replace(build_entry(event), note=note.text, source_note=note))
 
     # Only backdated notes remain. The search was applied to the events, but not yet to these.
     query = filters.query if filters else ""
@@ -257,7 +260,10 @@ def _matches_query(note: Note, query: str) -> bool:
 def _load_notes(
     incident_id: UUID, audience: str, events: Sequence[Event], *, is_first_page: bool, is_last_page: bool
 ) -> dict[str, Note]:
-    """Return the notes of these events, and backdated notes in the same time range, by id. Two queries."""
+    """Return the notes for a timeline page by ID: those behind `events`, and any backdated into the page's time range.
+
+    Includes the notes of merged duplicates that the audience can see. Runs two queries.
+    """
     note_ids = [event.subject_id for event in events if event.subject_kind == "note"]
     # `events` are newest first. The first page has no upper time limit, and the last page no lower one.
     backdated_in_range = Q(backdated=True)
@@ -279,7 +285,7 @@ def _load_notes(
 def _build_backdated_entry(note: Note) -> Entry:
     return Entry(
         id=f"note-{note.pk}",
-        seq=0,
+        seq=0,  # this entry is not built from an event, so it has no sequence number
         at=note.occurred_at,
         icon="message-square",
         actor=note.author.name,
