@@ -59,6 +59,7 @@ class TargetsForm(forms.Form):
     """One target per metric. An empty field means the default."""
 
     def __init__(self, data: Mapping[str, object] | None, *, current_targets: Mapping[str, MetricTarget]) -> None:
+        # Prefill only the targets that the organisation has set itself (source "yours"), and leave defaults blank.
         custom_targets = {name: target.value for name, target in current_targets.items() if target.source == "yours"}
         super().__init__(data, initial=custom_targets)
         for metric in METRICS:

@@ -37,7 +37,10 @@ def may_set_targets(by: Principal) -> PermissionResult:
 
 
 def get_effective_targets(organisation: Organisation, playbook_slug: str = "") -> dict[str, MetricTarget]:
-    """Return the effective targets by metric name. At most two queries."""
+    """Return the targets by metric name. At most two queries.
+
+    A playbook's targets override the organisation's (source "yours"), which override the defaults (source "usual").
+    """
     targets = {metric.name: MetricTarget(metric.default_target, "usual") for metric in METRICS}
     targets |= _read_targets(Targets.objects.filter(organisation=organisation).first(), source="yours")
     if playbook_slug:

@@ -30,7 +30,7 @@ class MetricResult:
         """The median or, for a ratio, the percentage of matching cases. None if there are no cases."""
         if not self.stats.cases:
             return None
-        if self.stats.median is not None:
+        if self.stats.median is not None:  # ratios have no median
             return to_number(self.stats.median)
         return round(100 * self.stats.matching / self.stats.cases, 1)
 
@@ -64,15 +64,16 @@ class MetricResult:
 
     @property
     def summary(self) -> str:
-        """A one-sentence summary of the cases."""
+        """A sentence that summarises the metric over its cases, the incidents or rollbacks that were measured."""
         case_count = self.stats.cases
         if not case_count:
             return "No data yet."
         if self.p90 is None:  # a ratio has no percentiles
             return f"{self.stats.matching} of {case_count} {self.metric.match_label}."
-        if not self.metric.is_duration and case_count == 1:
+        is_user_percentage = not self.metric.is_duration  # the only other kind of metric
+        if is_user_percentage and case_count == 1:
             return f"One incident, which affected {self.value_label} of users."
-        if not self.metric.is_duration:
+        if is_user_percentage:
             return f"The median incident affected {self.value_label} of users (p90: {self.p90_label})."
         if case_count == 1:
             return f"One case, which took {self.value_label}."
@@ -147,6 +148,7 @@ def to_number(quantity: timedelta | float) -> float:
 def build_report(selection: Selection, grouping: str = MONTH) -> Report:
     """Build the report for a selection. Two queries for the metrics and two for the targets."""
     targets = get_effective_targets(selection.organisation, selection.playbook)
+    # Indexed as stats[grouping][group]. The totals are the single group OVERALL of the grouping OVERALL.
     stats = aggregate_metrics(selection, MONTH, grouping)
     months = [_build_row(month, f"{month:%b %Y}", stats[MONTH].get(month, {}), targets) for month in selection.months]
     rows = months if grouping == MONTH else _build_rows(stats[grouping], targets)
@@ -159,8 +161,9 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     day = incident.declared_at.date()
     run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
     playbook_slug = run.revision.playbook.slug if run else ""
-    selection = Selection(incident.organisation, FULL_VISIBILITY, day, day, incident=incident.pk)
-    stats = aggregate_metrics(selection)[OVERALL][OVERALL]  # keyed by grouping, then by group
+    selection = Selection(incident.organisation, FULL_VISIBILITY, since=day, until=day, incident=incident.pk)
+    stats_by_group = aggregate_metrics(selection)[OVERALL]
+    stats = stats_by_group[OVERALL]  # ungrouped results have this single group
     targets = get_effective_targets(incident.organisation, playbook_slug)
     return _build_row(group=OVERALL, label="", stats=stats, targets=targets).metrics
 

@@ -68,12 +68,12 @@ class Selection:
 
 
 def build_selection(organisation: Organisation, visibility: Visibility, params: Mapping[str, Any]) -> Selection:
-    """Build a selection from request parameters. Raises `InvalidInputError` for an invalid period."""
+    """Build the incident filter for a report from request parameters. Raises `InvalidInputError` for a bad period."""
     filters: dict[str, Any] = {name: params.get(name) or "" for name in ("service", "severity", "playbook")}
     today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
     since, until = resolve_period(params.get("since"), params.get("until"), today)
-    environment_kind = params.get("of")
-    return Selection(organisation, visibility, since, until, practice=environment_kind == PRACTICE, **filters)
+    is_non_production = params.get("of") == PRACTICE  # the "of" parameter selects the kind of environment
+    return Selection(organisation, visibility, since, until, practice=is_non_production, **filters)
 
 
 class Period(NamedTuple):
@@ -84,6 +84,7 @@ class Period(NamedTuple):
 def resolve_period(since: date | None, until: date | None, today: date) -> Period:
     """Return the first and last day, defaulting to the last twelve months. Raises `InvalidInputError`."""
     until = until or today
+    # The month of `until` counts as one of the default months.
     since = since or months_before(min(until, MAX_DATE), DEFAULT_MONTHS - 1)
     if not MIN_DATE <= since <= until <= MAX_DATE:
         raise InvalidInputError(

@@ -27,7 +27,7 @@ MAX_DELIVERY_ROWS = 25
 
 @require_GET
 def metric_list(request: Request) -> HttpResponse:
-    """Show every metric by month; `?format=csv` exports the same rows."""
+    """Show incident and delivery metrics, grouped by month or by `?by=`. `?format=csv` exports the same rows."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     form = MetricFilterForm(request.GET, person=request.person)
     requested_grouping = request.GET.get("by", "")
@@ -37,13 +37,16 @@ def metric_list(request: Request) -> HttpResponse:
     if request.GET.get("format") == "csv":
         rows = chain(export.iter_csv_rows(metrics_report), export.iter_delivery_csv_rows(delivery))
         return csv_response("figures.csv", export.CSV_COLUMNS, rows, downloaded_by=request.person)
+
+    services_with_data = [row for row in delivery if row.tracked_days]
     context = {
         "report": metrics_report,
         "rows": metrics_report.rows if grouping == MONTH else _search_groups(request, metrics_report, grouping),
-        "delivery_rows": [row for row in delivery if row.tracked_days][:MAX_DELIVERY_ROWS],
+        "delivery_rows": services_with_data[:MAX_DELIVERY_ROWS],
         "delivery_count": len(delivery),
         "form": form,
         "grouping": grouping,
+        # Empty values drop the search term (`find`) and the page number from a link.
         "grouping_links": [(option, update_query_string(request, by=option, find="", page="")) for option in GROUPINGS],
         "csv_url": update_query_string(request, format="csv"),
         "filter_query": update_query_string(request, find="", page=""),
@@ -62,8 +65,8 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
     form = MetricFilterForm(request.GET, person=request.person)
     selection = form.get_selection()
     target = metric_targets.get_effective_targets(request.organisation, selection.playbook)[name]
-    only_missed = bool(request.GET.get("missing"))  # list only the cases that miss the target
-    missed_target = target.value if only_missed else None
+    only_missed = bool(request.GET.get("missing"))  # `?missing=1` lists only the cases that miss the target
+    missed_target = target.value if only_missed else None  # None selects every case
     page = paginate_history(
         request,
         select_cases(selection, metric, missed_target),
@@ -76,6 +79,7 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
         "form": form,
         "cases": page.with_rows([export.build_case(row, metric, target) for row in page]),
         "only_missed": only_missed,
+        # An empty value removes a parameter. `after` is the pagination cursor.
         "all_cases_url": update_query_string(request, missing="", after=""),
         "missed_cases_url": update_query_string(request, missing=1, after=""),
         "filter_query": update_query_string(request, missing="", after=""),

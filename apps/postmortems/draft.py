@@ -56,6 +56,7 @@ def _describe_rollbacks(incident: Incident, zone: tzinfo) -> list[str]:
         finished_at = timezone.localtime(run.finished_at, zone)
         lines.append(f"{run.approval_request.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
 
+    # A group that is still at stage 0 never started.
     finished_groups = incident.rollback_groups.filter(finished_at__isnull=False, current_stage__gt=0)
     for group in finished_groups.select_related("joint_approval").order_by("finished_at"):
         outcome = "completed" if group.state == RollbackState.SUCCEEDED else group.get_state_display().lower()
@@ -67,7 +68,7 @@ def _describe_rollbacks(incident: Incident, zone: tzinfo) -> list[str]:
 def _draft_impact(incident: Incident) -> str:
     affected_percent = incident.affected_users_percent
     lines = [f"About {affected_percent:g}% of users were affected."] if affected_percent is not None else []
-    if incident.externally_visible:  # False means not stated, rather than not visible
+    if incident.externally_visible:  # False may only mean that no one set the flag, so the opposite is never stated
         lines.append("The incident was visible to customers.")
     lines += [f"Data loss: {loss}" for loss in list_data_losses(incident)]
     return "\n".join(lines)

@@ -58,7 +58,7 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
     yield _build_json_file("incident.json", IncidentSummaryResponse.from_model(incident))
     yield _build_json_file("timeline.json", [AuditEventResponse.from_model(event) for event in events])
     yield _build_json_file("updates.json", [update_as_json(update) for update in updates])
-    yield _build_json_file("ticks.json", list(_iter_completions(incident)))
+    yield _build_json_file("ticks.json", list(_iter_completions(incident)))  # completed checklist items
 
     for attachment in Attachment.objects.filter(note__incident=incident).order_by("pk"):
         yield BundleFile(f"files/{attachment.pk}-{sanitise_filename(attachment.name)}", [bytes(attachment.content)])

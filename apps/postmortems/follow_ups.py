@@ -44,7 +44,7 @@ def list_tasks(incident: Incident) -> list[Task]:
     items = list(queryset.select_related("owner").order_by("position"))
     if not items:
         return []
-    # The notification that created an item's tracker issue has the item's issue key as its `reason`.
+    # Tracker issues are created by outbox notifications, whose deduplication key (`reason`) identifies the item.
     issue_keys = [get_issue_key(item) for item in items]
     notifications = Notification.objects.filter(organisation_id=incident.organisation_id, reason__in=issue_keys)
     issues = {notification.reason: notification for notification in notifications.select_related("connection")}
@@ -71,6 +71,7 @@ def add_task(
     if due_on and not MIN_YEAR <= due_on.year <= MAX_YEAR:
         raise InvalidInputError(f"The due date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="due_on")
     due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
+    # Earlier versions gave this checklist another title. Add to such a checklist rather than starting a second one.
     has_legacy_checklist = incident.checklists.filter(title=LEGACY_CHECKLIST_TITLE).exists()
     title = LEGACY_CHECKLIST_TITLE if has_legacy_checklist else CHECKLIST_TITLE
     item = checklists.add_item(incident, title, by=by, text=text, owner=owner, due_at=due_at)

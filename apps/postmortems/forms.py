@@ -40,6 +40,7 @@ class RevisionForm(forms.Form):
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
     def __init__(self, data: QueryDict | None, *, revision: PostmortemRevision, numbers: list[int]) -> None:
+        """Add a text field per section. `numbers` are the sequence numbers of the events offered for the timeline."""
         super().__init__(data, initial={**get_content(revision), "based_on": revision.number})
         for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
@@ -95,5 +96,5 @@ class TaskForm(forms.Form):
     def __init__(self, *args: Any, person: Person, tracker: bool, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         bind_pickers(self, owner=get_picker("people", person))
-        if not tracker:
+        if not tracker:  # no issue tracker is connected, so do not offer to create an issue
             del self.fields["tracked"]

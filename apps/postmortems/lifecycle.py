@@ -59,8 +59,8 @@ def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
 def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mapping[str, Any]) -> PostmortemRevision:
     """Save a new revision and return the postmortem to draft. Fields missing from `changes` are kept.
 
-    Performs a three-way merge against revision `based_on`, so concurrent edits to other fields are kept. If both sides
-    changed the same field, nothing is saved and `ApplicationError` is raised with the other text in `theirs`.
+    `based_on` is the number of the revision that the user edited. Concurrent edits to other fields are kept. If someone
+    else changed the same field, nothing is saved and `ApplicationError` is raised with their text in `theirs`.
     """
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
@@ -72,8 +72,9 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
 
     base_content = get_content(base)
     latest_content = get_content(latest)
-    edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
-    changed_fields = [name for name in edits if edits[name] != latest_content[name]]
+    user_edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
+    # Ignore edits that the latest revision already has. The others conflict if their field has changed since the base.
+    changed_fields = [name for name in user_edits if user_edits[name] != latest_content[name]]
     conflicts = [name for name in changed_fields if latest_content[name] != base_content[name]]
     if conflicts:
         raise ApplicationError(
@@ -88,7 +89,7 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     if not changed_fields:
         return latest
 
-    revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **edits})
+    revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **user_edits})
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer = None

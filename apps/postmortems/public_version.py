@@ -75,6 +75,7 @@ def _redact(incident: Incident, text: str) -> str:
 
 
 def _replace_names(text: str, names: Sequence[str], replacement: str) -> str:
+    """Replace whole-word occurrences of the names, longest first so that “Ann Lee” is not matched as just “Ann”."""
     longest_first = sorted({name for name in names if name.strip()}, key=len, reverse=True)
     if not longest_first:
         return text

@@ -32,8 +32,8 @@ TRANSITIONS: dict[str, frozenset[str]] = {
 def transition(postmortem: Postmortem, new_state: str) -> None:
     """Set the new state without saving. Raises `ApplicationError` if the transition is not allowed."""
     if new_state not in TRANSITIONS[postmortem.state]:
-        current = S(postmortem.state)
-        review_hint = " Another user must review it first." if current == S.DRAFT else ""
+        current = PostmortemState(postmortem.state)
+        review_hint = " Another user must review it first." if current == PostmortemState.DRAFT else ""
         raise ApplicationError(
             f"This action is not available for a {current.label.lower()} post-mortem. Nothing was "
             f"changed.{review_hint}",

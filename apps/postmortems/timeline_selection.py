@@ -35,15 +35,15 @@ OMITTED_MEMBER_EVENT_KINDS = (
 
 
 def list_candidates(incident: Incident) -> list[Event]:
-    """Return the selectable events by time, excluding fine-grained events, corrections and postmortem events."""
-    # The runs of a coordinated rollback repeat some of the group's events, so those are listed only for the group.
-    members = Rollback.objects.filter(build_incident_filter(incident.pk), group__isnull=False)
-    member_ids = members.values(subject_id=Cast("pk", CharField()))
+    """Return the events that an author can select for the post-mortem's timeline, oldest first."""
+    # A rollback in a coordinated group repeats some of the group's events. List only the group's copy.
+    grouped_rollbacks = Rollback.objects.filter(build_incident_filter(incident.pk), group__isnull=False)
+    grouped_rollback_ids = grouped_rollbacks.values(subject_id=Cast("pk", CharField()))
     events = (
         _get_incident_events(incident)
         .exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name])
         .exclude(kind__startswith="postmortem.")
-        .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=member_ids)
+        .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
     return sorted(events.order_by("seq")[:MAX_EVENTS], key=lambda event: event.occurred_at)
 

@@ -48,7 +48,8 @@ def handle_webhook(sender: object, *, connection: Connection, payload: Mapping[s
     for issue_status in tracker.parse_issue_statuses(config, payload):
         if issue_status.closed:
             for item, notification in _iter_open_tasks(connection):
-                if tracker.issue_at(config, notification.external_url) == issue_status.name:
+                issue_name = tracker.issue_at(config, notification.external_url)  # parsed from the issue's URL
+                if issue_name == issue_status.name:
                     _close_task(item, notification, issue_status)
 
 
@@ -59,17 +60,17 @@ def poll_due_issues() -> int:
 
 
 def _claim_poll(task: TrackedTask) -> bool:
-    """Return False if the issue cannot be polled, or if any worker has polled it recently."""
+    """Reserve this interval's poll of the task's issue. Return False if it is taken or the tracker cannot be polled."""
     if _get_tracking_provider(task.notification.required_connection) is None:
         return False
     return attempt_counter.claim_first(f"issue:{task.notification.pk}", POLL_INTERVAL)
 
 
 def _poll_issue(task: TrackedTask) -> bool:
-    """Close the task if its issue is closed. An unreadable issue is retried in a later round."""
+    """Close the task and return True if its tracker issue is closed. A failed request is retried at the next poll."""
     item, notification = task
     tracker = _get_tracking_provider(notification.required_connection)
-    assert tracker is not None  # checked by the claim
+    assert tracker is not None  # `_claim_poll` has checked this
     try:
         config = credentials.load_config(notification.required_connection)
         issue_name = tracker.issue_at(config, notification.external_url)
@@ -83,6 +84,7 @@ def _poll_issue(task: TrackedTask) -> bool:
 
 
 def _close_task(item: Item, notification: Notification, issue_status: IssueStatus) -> bool:
+    """Close an action item because its tracker issue was closed. `notification` is the one that created the issue."""
     return checklists.close_from_tracker(
         item,
         result=DONE if issue_status.done else NOT_APPLICABLE,
@@ -99,6 +101,7 @@ def _iter_open_tasks(connection: Connection | None = None) -> Iterator[TrackedTa
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     open_items = {get_issue_key(item): item for item in load_rows(items)}
+    # Tracker issues are created by outbox notifications: `reason` identifies the item, and `external_url` the issue.
     notifications = Notification.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
     notifications = (
         notifications.filter(connection=connection) if connection else notifications.exclude(connection=None)

@@ -104,7 +104,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
             lifecycle.revise(postmortem, by=request.person, based_on=cleaned_data["based_on"], changes=changes)
         except ApplicationError as error:
             form.add_error(None, error.message)
-            other_texts = error.extra.get("theirs", {})
+            other_texts = error.extra.get("theirs", {})  # the other editor's version of each conflicting section
             context["conflicting_sections"] = [(SECTION_TITLES.get(name), text) for name, text in other_texts.items()]
             # Base the form on the latest revision, so that the merged text can be saved.
             latest_number = error.extra.get("number", cleaned_data["based_on"])
@@ -149,7 +149,7 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
     context = {
         "incident": incident,
         "form": form,
-        "parts": parse_printed_playbook(text),
+        "parts": parse_printed_playbook(text),  # reuses the playbook Markdown renderer
         "file_url": f"?{query_string}",
     }
     return render(request, "postmortems/public.html", {**context, "strip": build_header_context(incident)})
@@ -222,7 +222,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "postmortem": postmortem,
         "revision": revision,
         "is_old_revision": revision.number != latest.number,
-        "parts": parse_printed_playbook(render_document(incident, revision)),
+        "parts": parse_printed_playbook(render_document(incident, revision)),  # reuses the playbook Markdown renderer
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),
@@ -253,7 +253,7 @@ def _get_postmortem(incident: Incident) -> Postmortem:
 
 def _get_requested_revision(request: Request, postmortem: Postmortem) -> PostmortemRevision:
     """Return the revision named in the query string, or the latest one."""
-    revision_number = parse_int_param(request, "revision", 0, MAX_REVISION_NUMBER)
+    revision_number = parse_int_param(request, "revision", default=0, maximum=MAX_REVISION_NUMBER)
     if not revision_number:
         return postmortem.latest_revision
     revision = postmortem.revisions.select_related("author").filter(number=revision_number).first()

@@ -132,7 +132,10 @@ def _get_approving_votes(request_ids: Iterable[UUID]) -> Mapping[UUID, Sequence[
 
 
 def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequence[Event]) -> Change:
-    """Build a `Change` with the rule edits that preceded the rollback's approval request."""
+    """Build a rollback's audit record, with the edits to approval rules made before its approval was requested.
+
+    It has the last change to the rule that applied, and recent edits to any rule. `rule_events` must be oldest first.
+    """
     rule_name = str(rollback.approval_request.rule.get("name", ""))
     requested_at = rollback.approval_request.requested_at
     earlier_events = [event for event in rule_events if event.occurred_at <= requested_at]

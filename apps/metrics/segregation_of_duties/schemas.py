@@ -69,6 +69,7 @@ class AuditedChangeResponse(ResponseSchema):
             plan_hash=rollback.plan_hash,
             remarks=change.remarks,
             coordinated_rollback=rollback.group.reference if rollback.group else None,
+            # A rollback that is part of a coordinated group is approved through the group's plan.
             approved_hash=(rollback.group or rollback).plan_hash,
         )
 
