@@ -37,7 +37,8 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
     if not accounts:
         return ()
 
-    # The names apply to the primary account and to its aliases, whose kind starts with the primary account's kind.
+    # The first account is the primary one. Any other whose kind is "<primary kind> ..." is an alias for it.
+    # Add the identifiers that the last connection check discovered to the primary account and its aliases.
     primary, *others = accounts
     alias_prefix = f"{primary.kind} "
     for names in list_names(connection.findings):

@@ -104,7 +104,7 @@ def clean_fields(
     clean_values = {}
     for name, field in fields_by_name.items():
         value = _clean_value(field, raw_values.get(name), f"{group}.{name}", has_runner)
-        is_waived_by_runner = has_runner and field.local_only
+        is_waived_by_runner = has_runner and field.local_only  # such a field is unused if there is a runner
         if value is not None:
             clean_values[name] = value
         elif field.required and not is_waived_by_runner:

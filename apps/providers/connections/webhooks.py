@@ -240,7 +240,7 @@ def _process_delivery(
     payload: Mapping[str, object],
 ) -> DeliveryResult:
     """Apply the delivery once, and answer with the first receiver's reply or else the scheme's default."""
-    replies = _apply_delivery(connection, scheme, headers, body, payload)
+    replies = _apply_delivery(connection, scheme, headers, body, payload)  # None for a duplicate delivery
     reply = replies[0] if replies else scheme.reply(payload)
     if callable(reply):  # a deferred reply runs only now, after the commit
         reply = reply()

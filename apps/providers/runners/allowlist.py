@@ -31,8 +31,9 @@ def lock_runner(runner: Runner) -> Runner:
 
 
 def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
-    """Replace the patterns of a new or locked runner, without saving it.
+    """Replace the environment patterns, such as "shop/*", of a new or locked runner, without saving it.
 
+    `runner.environments` holds the patterns, and `runner.environment_ids` the matching environments that are approved.
     Removals apply at once. Additions may have to wait for a second user's approval.
     """
     candidates = environments.list_environments(runner.organisation)
@@ -41,15 +42,16 @@ def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
     exact_patterns = [pattern for pattern in patterns if "/" in pattern and not pattern.endswith("*")]
     requested = resolve_patterns([*new_patterns, *exact_patterns], candidates)
     added_environments = [environment for environment in requested if not is_allowed(runner, environment)]
-    added_patterns = [pattern for pattern in new_patterns if not is_covered(pattern, runner.environments)]
+    # A new pattern needs no approval if the current ones already cover it, as "shop/*" covers "shop/staging".
+    widening_patterns = [pattern for pattern in new_patterns if not is_covered(pattern, runner.environments)]
 
     is_pending = False
-    if added_patterns or added_environments:
-        is_pending = _request_widening(runner, added_patterns, added_environments, by)
+    if widening_patterns or added_environments:
+        is_pending = _request_widening(runner, widening_patterns, added_environments, by)
     if is_pending:
         # Leave out the additions for now, and keep the old patterns that they would replace.
         retained = [pattern for pattern in runner.environments if is_covered(pattern, patterns)]
-        patterns = sorted({*patterns, *retained} - set(added_patterns))
+        patterns = sorted({*patterns, *retained} - set(widening_patterns))
 
     runner.environment_ids = [
         environment.id for environment in candidates if _stays_allowed(runner, environment, patterns)
@@ -57,7 +59,7 @@ def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
     runner.environments = list(patterns)
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern in patterns]
     if not is_pending:
-        widen(runner, added_patterns, [environment.id for environment in added_environments])
+        widen(runner, widening_patterns, [environment.id for environment in added_environments])
 
 
 def _stays_allowed(runner: Runner, environment: EnvironmentRef, patterns: Sequence[str]) -> bool:
@@ -66,7 +68,7 @@ def _stays_allowed(runner: Runner, environment: EnvironmentRef, patterns: Sequen
         return False
     if any(environment.matches(pattern) for pattern in patterns):
         return True
-    # A pattern that is not new also covers an environment that has since been renamed.
+    # `has_matched` also considers former names, so a renamed environment stays allowed by its original pattern.
     unchanged_patterns = [pattern for pattern in patterns if pattern in runner.environments]
     return any(environment.has_matched(pattern) for pattern in unchanged_patterns)
 
@@ -93,8 +95,9 @@ def authorise_assignment(
 ) -> None:
     """Allow the environment to use the connection's runner, or raise InvalidInputError. Call it in a transaction.
 
-    An environment cannot be approved before it exists. So if it `is_new`, and is production or its whole service is
-    listed, this requests approval instead of raising. The runner rejects its jobs until then.
+    The environment must match one of the runner's patterns, and usually needs a second user's approval. One that is
+    still being created (`is_new`) cannot have that yet. If it is production or matches a `service/*` pattern, approval
+    is requested instead of raising, and the runner rejects its jobs in the meantime.
     """
     if connection.runner is None:
         return
@@ -103,14 +106,16 @@ def authorise_assignment(
     if not is_allowed(runner, environment):
         if not matching_patterns:
             raise _build_denial(environments.get_denial(runner, environment), field)
-        if not _is_setup(runner, environment):
+        needs_approval = not _is_setup(runner, environment)
+        if needs_approval:
             is_pending = _request_widening(runner, [], [environment], by)
             if is_pending:
                 _validate_pending_assignment(runner, environment, matching_patterns, field=field, is_new=is_new)
                 return
 
     previous_ids = runner.environment_ids
-    widen(runner, [], [environment.id])
+    widen(runner, patterns=[], environment_ids=[environment.id])
+    # A pattern can exempt only the first environment that uses it from approval.
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern not in matching_patterns]
     runner.save(update_fields=ALLOWLIST_FIELDS)
     record_new_environments(runner, previous_ids, by=by)
@@ -119,7 +124,10 @@ def authorise_assignment(
 def _validate_pending_assignment(
     runner: Runner, environment: EnvironmentRef, matching_patterns: Sequence[str], *, field: str, is_new: bool
 ) -> None:
-    """Raise InvalidInputError unless the environment may be assigned the runner while its approval is pending."""
+    """Raise InvalidInputError unless the environment may be assigned the runner while its approval is pending.
+
+    This is allowed only while the environment is being created, and if it is production or matches `service/*`.
+    """
     if not is_new:
         raise _build_denial(environments.get_denial(runner, environment), field)
     is_whole_service_listed = any(pattern.endswith("*") for pattern in matching_patterns)
@@ -140,7 +148,10 @@ def authorise_assignments(connection: Connection, *, by: Actor) -> None:
 
 
 def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
-    """Return the active environments that match the runner's patterns and would need approval to use it."""
+    """Return the active environments that match the runner's patterns and would need approval to use it.
+
+    Environments that are part of the runner's initial setup need none.
+    """
     candidates = environments.list_environments(runner.organisation)
     return [
         environment
@@ -150,9 +161,10 @@ def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
 
 
 def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
-    """Return whether this is the new environment that an unused pattern was written for, which needs no approval.
+    """Return whether the environment is part of the runner's initial setup, and so needs no approval to use it.
 
-    Outside production, it must be named after its kind, such as "staging", and the pattern must not cover any
+    It must be newer than the runner, never renamed, and the first to use one of the runner's patterns. If it is not
+    production, it must also be named after its kind, such as "staging", and those patterns must not match any
     production environment.
     """
     was_renamed = bool(environment.former_names or environment.former_services)

@@ -22,7 +22,7 @@ class AttemptOrigin:
 
 
 def find_origin(organisation: Organisation, attempt_id: str) -> AttemptOrigin | None:
-    """Return the attempt's origin, or None if no rollback made it, as for a notification."""
+    """Return the rollback step that the attempt belongs to, or None if there is none, as for a notification."""
     try:
         primary_key = UUID(attempt_id)
     except ValueError:

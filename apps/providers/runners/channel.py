@@ -54,6 +54,7 @@ class DatabaseChannel:
         self.runner_id = str(connection.runner_id)
         self._connection = connection
         self._has_secrets = has_secrets
+        # Identifies the machine that may receive the secrets, in case another one enrols before a job is queued.
         self._enrolled_at = connection.runner.enrolled_at if has_secrets and connection.runner else None
 
     def get_status(self) -> RunnerStatus:
@@ -64,19 +65,23 @@ class DatabaseChannel:
         return RunnerStatus(runner.name, reason, runner.last_seen_at, runner.inventory)
 
     def run(self, job: Job, attempt: JobAttempt | None = None) -> JobResult:
-        """Deliver a job and wait for its result. Call it outside a transaction, or the runner cannot see the job."""
+        """Deliver a job and wait for its result. Call it outside a transaction, or the runner cannot see the job.
+
+        `attempt` is the approved operation that the job belongs to. Only a read-only job can run without one.
+        """
         if attempt is None and not job.read_only:
             return JobResult(JobStatus.REJECTED, "A job that makes changes needs an approved attempt.")
 
-        timeout_seconds = min(job.timeout_seconds, MAX_JOB_SECONDS)
-        start_seconds = 0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()  # to get permission to start
-        wait_seconds = timeout_seconds + start_seconds + RESULT_SECONDS
+        job_timeout_seconds = min(job.timeout_seconds, MAX_JOB_SECONDS)
+        # The total wait covers getting permission to start, running the job and receiving its result.
+        permission_seconds = 0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()
+        total_wait_seconds = job_timeout_seconds + permission_seconds + RESULT_SECONDS
         if attempt is not None:
-            wait_seconds = min(wait_seconds, attempt.deadline_seconds)
+            total_wait_seconds = min(total_wait_seconds, attempt.deadline_seconds)
             # Leave time for the result to arrive, but give the job at least half of the wait.
-            available_seconds = max(wait_seconds - RESULT_SECONDS, wait_seconds / 2)
-            timeout_seconds = min(timeout_seconds, available_seconds)
-        deadline = time.monotonic() + wait_seconds
+            available_seconds = max(total_wait_seconds - RESULT_SECONDS, total_wait_seconds / 2)
+            job_timeout_seconds = min(job_timeout_seconds, available_seconds)
+        deadline = time.monotonic() + total_wait_seconds
 
         attempt_id = attempt.attempt_id if attempt and not job.read_only else ""
         row = RunnerJob(id=new_id(), attempt_id=attempt_id)
@@ -84,13 +89,13 @@ class DatabaseChannel:
         with listener.subscribe(row.pk, changed.set):
             try:
                 with borrow_connection():
-                    self._enqueue(row, replace(job, timeout_seconds=timeout_seconds))
+                    self._enqueue(row, replace(job, timeout_seconds=job_timeout_seconds))
             except JobRefusedError as error:
                 return error.result
             except (encryption.DecryptionError, encryption.EncryptionKeysError):
                 message = "The runner's signing key cannot be decrypted. Restore ENCRYPTION_KEYS or enrol it again."
                 return JobResult(JobStatus.REJECTED, message)
-            except (DatabaseError, InterfaceError) as error:  # even if the job was stored, no one will grant it
+            except (DatabaseError, InterfaceError) as error:  # even if stored, the job is never permitted to start
                 log_database_error(logger, error, f"Queueing runner job {row.pk}")
                 return JobResult(JobStatus.NOT_STARTED, DATABASE_ERROR_MESSAGE)
             return JobWaiter(row, attempt, deadline).wait(changed)
@@ -131,6 +136,7 @@ class DatabaseChannel:
         except IntegrityError:
             if not RunnerJob.objects.filter(organisation_id=row.organisation_id, attempt_id=row.attempt_id).exists():
                 raise
+            # The earlier job may have run, so report SILENT (outcome unknown) instead of NOT_STARTED.
             raise JobRefusedError(JobStatus.SILENT, "This attempt has already sent a job to the runner.") from None
 
     def _insert(self, row: RunnerJob) -> None:
@@ -138,7 +144,7 @@ class DatabaseChannel:
         if not self._has_secrets:
             row.save(force_insert=True)
             return
-        # The lock orders this against an enrolment, which withdraws the jobs that were queued before it.
+        # With the lock, a concurrent enrolment either commits first and is detected here, or withdraws this job.
         runners = Runner.objects.select_for_update(no_key=True).filter(pk=self.runner_id)
         with transaction.atomic():
             enrolled_at = runners.values_list("enrolled_at", flat=True).get()
@@ -155,7 +161,8 @@ class DatabaseChannel:
     def _get_write_denial(self, runner: Runner, row: RunnerJob) -> str:
         """Return why a job that makes changes is denied, or "" if it is allowed.
 
-        A rollback needs only its own environment to be allowed. Any other change needs all of the connection's.
+        For a rollback's job, the runner must be allowed in the rollback's environment. For any other job, it must be
+        allowed in every environment that uses the connection.
         """
         if not Connection.objects.filter(pk=self._connection.pk, version=self._connection.version).exists():
             return f"The connection “{self._connection}” or its runner changed while the rollback was running."
@@ -171,7 +178,10 @@ class DatabaseChannel:
         return [environments.get_denial(runner, environment) for environment in assigned_environments]
 
     def _get_blocker(self, job: Job, now: datetime) -> str:
-        """Return why the connection can take no other change now, or "". HTTP requests may overlap."""
+        """Return a message if an earlier job on this connection may still be running, otherwise "".
+
+        A running HTTP job does not count, unless the runner has stopped responding.
+        """
         is_unresponsive = Q(state=JobState.SILENT)
         is_running_exclusively = Q(state=JobState.STARTED) & ~Q(kind=JobKind.HTTP)
         running = RunnerJob.objects.filter(

@@ -37,7 +37,10 @@ class EnvironmentRef:
         return f"{self.service}/{self.name}"
 
     def matches(self, pattern: str) -> bool:
-        """Return whether the pattern names this environment. A pattern without a service needs its current name."""
+        """Return whether a pattern such as "shop/production", "shop/*" or "production" names this environment.
+
+        Former names also match, but only if the pattern includes a service.
+        """
         service, _, name = pattern.rpartition("/")
         if not service:
             return name == self.name
@@ -75,7 +78,10 @@ def clean_patterns(patterns: Sequence[str]) -> list[str]:
 
 
 def is_covered(pattern: str, patterns: Sequence[str]) -> bool:
-    """Return whether `patterns` already allows every environment that `pattern` names."""
+    """Return whether `patterns` already allows every environment that `pattern` names.
+
+    For example, both "shop/*" and "staging" cover "shop/staging".
+    """
     if pattern in patterns:
         return True
     service, _, name = pattern.rpartition("/")

@@ -68,7 +68,8 @@ def claim(job: RunnerJob, claim_id: str) -> None:
 def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object] | None:
     """Return the response to a runner's request to start the job, or None while the worker has not decided.
 
-    When the wait is over (`is_final`), a job that has not been permitted to start is withdrawn.
+    `claim_id` identifies the request, and only the one that claimed the job can be granted. A retry of it is granted
+    again within GRANT_LIFETIME. When the wait is over (`is_final`), a job that is still undecided is withdrawn.
     """
     rows = RunnerJob.objects.filter(pk=job.pk)
     if is_final:
@@ -121,8 +122,9 @@ def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
 def store_result(job: RunnerJob, result: messages.Result) -> None:
     """Store a job's first result. It is recorded as late if the worker has stopped waiting.
 
-    Only the holder of a job's claim can report that it changed nothing. A cloned runner, or one that lost its journal,
-    is refused permission for a job that is already running, and its `not_started` would cause an automatic retry.
+    A "nothing changed" result is ignored unless it comes from the runner process that claimed the job. Another
+    process, such as a clone of the runner, is refused a job that is already running and reports it as not started.
+    Storing that would trigger an automatic retry while the job runs.
     """
     rows = RunnerJob.objects.filter(pk=job.pk)
     locked_row = rows.select_for_update(no_key=True).values_list("state", "claim").first()
@@ -138,7 +140,7 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
     else:
         fields["data"] = result.data
     finished_count = jobs.finish(rows, fields, encrypted_response)
-    is_late = state == JobState.SILENT
+    is_late = state == JobState.SILENT  # the worker had stopped waiting
     if finished_count and is_late:
         late_results.record_late_result(rows.get())
 

@@ -48,7 +48,7 @@ class JobRow(NamedTuple):
 
 @contextmanager
 def borrow_connection() -> Iterator[None]:
-    """Close the database connection on exit if the block opened it, as adapters' helper threads never do so."""
+    """Close the database connection on exit if the block opened it. Threads that adapters start would leak it."""
     was_closed = connection.connection is None
     try:
         yield
@@ -73,7 +73,11 @@ class JobWaiter:
         self.result: JobResult | None = None
 
     def wait(self, changed: threading.Event) -> JobResult:
-        """Return the job's result. Once it may have started, a database outage is waited out until the deadline."""
+        """Block until the job has a result, checking again whenever `changed` is set.
+
+        If the job may have started, database errors are retried until the deadline. Its outcome is then reported as
+        unknown (SILENT).
+        """
         while self.result is None:
             changed.clear()
             try:
@@ -96,6 +100,7 @@ class JobWaiter:
         annotated = self.rows.annotate(now=clock_timestamp(), new_output=unread_output)
         values = annotated.values_list(*JobRow._fields).first()
         if values is None:
+            # SILENT means that the outcome is unknown.
             status = JobStatus.SILENT if self.may_have_started else JobStatus.NOT_STARTED
             self.result = JobResult(status, "The job is no longer in the portal's database.")
             return
@@ -103,9 +108,9 @@ class JobWaiter:
         self._report_output(row.new_output)
         if row.state == JobState.STARTED:
             self._supervise(row)
-        elif row.state not in jobs.UNSTARTED_STATES:
+        elif row.state not in jobs.UNSTARTED_STATES:  # finished, withdrawn or unresponsive
             self._collect(row)
-        elif self.job.read_only:
+        elif self.job.read_only:  # needs no permission to start, so only check for a timeout
             self._expire_read(row)
         else:
             self._decide_start(row)
@@ -161,10 +166,10 @@ class JobWaiter:
                 self.attempt.progress.report(sanitise_text(line))
 
     def _collect(self, row: JobRow) -> None:
-        """Take the job's result, then delete a transient job or mark any other as collected."""
+        """Set `self.result` from the row. Then delete a read-only or HTTP job, or mark any other as collected."""
         self.result = _parse_result(row)
         if row.state == JobState.SILENT:
-            return  # the job stays open, because a late result may still arrive
+            return  # the runner stopped responding; keep the job open in case a late result arrives
         if row.encrypted_response:
             self.result = self._decrypt_response(row)
         if self.job.read_only or self.job.kind == JobKind.HTTP:

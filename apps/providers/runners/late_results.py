@@ -44,7 +44,11 @@ def close_abandoned_jobs() -> int:
 
 
 def _close_abandoned_job(job_id: UUID) -> int:
-    """Close the job and return the number of rows closed. Each step only matches jobs in its own state."""
+    """Close a job that no worker is waiting for, and return the number of rows closed.
+
+    A read-only job is deleted. Any other is withdrawn if it never started, marked as unresponsive if it is running,
+    or recorded as late if it has finished. Each call below does nothing unless the job is in the matching state.
+    """
     abandoned = get_abandoned_jobs().filter(pk=job_id)
     closed_count, _ = abandoned.filter(read_only=True).delete()
     closed_count += jobs.withdraw(abandoned, "No worker permitted the job to start in time.")

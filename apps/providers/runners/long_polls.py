@@ -31,7 +31,7 @@ _closing = threading.Event()
 
 def respond_when_ready(row_id: UUID, get_body: BodySource, *, wait_seconds: float) -> HttpResponseBase:
     """Respond as soon as `get_body` returns a body. It is called again whenever the row may have changed."""
-    is_final = wait_seconds <= 0
+    is_final = wait_seconds <= 0  # tells `get_body` that there is no time left to wait
     body = get_body(is_final)
     if body is not None:
         return JsonResponse(body, headers={"Cache-Control": "no-store"})
