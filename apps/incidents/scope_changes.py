@@ -48,6 +48,7 @@ def set_impacts(incident: Incident, changes: Sequence[ImpactChange], *, by: Acto
         for environment in additional_environments:
             if environment not in environments:
                 remove_environment(incident, environment, by=by)
+    # Add the missing environments, then update all of them. A blank impact follows the incident's severity.
     impacts = {change.environment.pk: change.impact or "" for change in changes}
     scope.add_environments(incident, environments, by=by, impacts=impacts)
     rows = {row.environment_id: row for row in scope.list_affected(incident)}
@@ -83,7 +84,7 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
 
 @transaction.atomic
 def remove_environment(incident: Incident, environment: Environment, *, by: Actor) -> Incident:
-    """Remove an environment that was added by mistake, with its suspect and components. Idempotent.
+    """Remove an environment that was added by mistake, with its suspect release and components. Idempotent.
 
     Raises `ForbiddenError`, or `ApplicationError` for the primary environment or one with an unfinished run.
     """
@@ -117,7 +118,7 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     if environment.pk == incident.environment_id:
         return incident
     scope.require_can_affect(incident, environment, by=by)
-    previous_row, *additional_rows = scope.list_affected(incident)
+    previous_row, *additional_rows = scope.list_affected(incident)  # the primary comes first, and may be unsaved
     previous_environment = previous_row.environment
     was_affected = any(row.environment_id == environment.pk for row in additional_rows)
     _save_primary(incident, environment)
@@ -165,7 +166,7 @@ def _save_primary(incident: Incident, environment: Environment) -> None:
     try:
         with transaction.atomic():
             incident.save(update_fields=["environment", "service"])
-    except IntegrityError:  # one_detected_incident_per_environment
+    except IntegrityError:  # an environment can have only one active, automatically detected incident
         other = Incident.objects.active().filter(environment=environment, detected=True).first()
         if other is None:
             raise
@@ -177,7 +178,10 @@ def _save_primary(incident: Incident, environment: Environment) -> None:
 
 
 def _drop_environment(incident: Incident, environment: Environment, *, by: Actor) -> None:
-    """Delete the environment's row, its suspect, and the components of services that are no longer affected."""
+    """Remove the environment from the incident, with the components of services that are no longer affected.
+
+    Also clears the deployment suspected of causing the incident, if it is in that environment.
+    """
     incident.affected_environments.filter(environment=environment).delete()
     component_marks = incident.affected.exclude(component=None)
     component_marks.exclude(component__service__in=scope.get_services(incident)).delete()

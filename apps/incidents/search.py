@@ -33,10 +33,11 @@ def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: Searc
     if not visibility.unrestricted:
         internal_ids = filter_by_visibility(incidents, visibility).values("pk")
         summary = Case(When(pk__in=internal_ids, then="summary"))  # NULL for the other incidents
-    additional = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
-    additional = additional.filter(query.matches_columns("environment__service__name"))
+    # An incident also matches by the service names of its additional affected environments.
+    visible_affected = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
+    matching_affected = visible_affected.filter(query.matches_columns("environment__service__name"))
     condition = Q(query.matches_columns("title", "service__name", summary))
-    condition |= Q(pk__in=additional.values("incident"))
+    condition |= Q(pk__in=matching_affected.values("incident"))
     if number and not prefix:
         condition |= has_number
     return incidents.filter(condition)

@@ -67,7 +67,8 @@ def load_incident(incident_id: UUID | str, audience: str) -> Incident | None:
 def get_visible_events(incident_id: UUID, audience: str) -> EventQuerySet:
     """Return the incident's events that an audience may read, oldest first. Only committed events have a `seq`.
 
-    Internal audiences also get the events of the duplicates that they can see, with the reference in `merged_from`.
+    Internal audiences also get the events of visible incidents that were merged into this one. Those events are
+    annotated with `merged_from`, the merged incident's reference, such as "INC-7".
     """
     events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
     visibility = get_audience_visibility(audience)
@@ -102,6 +103,7 @@ def item_stream(incident: Incident, by: Principal, after: int) -> StreamingHttpR
     audience = get_audience(by, incident)
     topic_name = ITEM_TOPICS[INTERNAL] if audience.startswith(INTERNAL) else ITEM_TOPICS[EXTERNAL]
     visibility = get_audience_visibility(audience)
+    # For a viewer who sees only some services, the key includes their visibility, so that live events are filtered too.
     key = str(incident.pk) if visibility.unrestricted else f"{incident.pk}/{visibility.key}"
     topic = stream.Topic(incident.organisation_id, topic_name, key, audience)
 
@@ -117,13 +119,13 @@ def anonymous_item_stream(
     organisation_id: UUID, incident_id: UUID, audience: str, after: int, *, allowed: Callable[[], bool]
 ) -> StreamingHttpResponse:
     """Return the event stream for a reader without an account: stakeholder events, or only public ones."""
-    events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
+    events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)  # only committed events have a `seq`
     is_public = audience == PUBLIC
     if is_public:
         events = events.filter(visibility=PUBLIC)
     events = prefetch_corrections(entries.filter_external(events), incident_id)
-    shared_topic_name, public_topic_name = ANONYMOUS_ITEM_TOPICS
-    topic_name = public_topic_name if is_public else shared_topic_name
+    stakeholder_topic_name, public_topic_name = ANONYMOUS_ITEM_TOPICS
+    topic_name = public_topic_name if is_public else stakeholder_topic_name
     topic = stream.Topic(organisation_id, topic_name, str(incident_id), audience)
     return stream.build_event_stream(
         topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[: stream.EVENT_PAGE_SIZE])
@@ -139,7 +141,8 @@ def page_stream(
     """
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
-    topic = stream.Topic(request.organisation.pk, topic_name, str(subject.pk), INTERNAL + visibility.key)
+    audience = INTERNAL + visibility.key  # viewers with the same audience share one rendering
+    topic = stream.Topic(request.organisation.pk, topic_name, key=str(subject.pk), audience=audience)
     return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, INTERNAL, subject))
 
 
@@ -149,14 +152,16 @@ def poll(
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
-    return stream.build_fragment_response(topic_name, subject.pk, INTERNAL + visibility.key)
+    audience = INTERNAL + visibility.key
+    return stream.build_fragment_response(topic_name, subject.pk, audience)
 
 
 def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
     """Return the stream of an organisation-wide page. Viewers with the same visibility share a rendering."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     visibility_key = get_internal_visibility(request.person).key
-    topic = stream.Topic(request.organisation.pk, topic_name, str(request.organisation.pk), INTERNAL + visibility_key)
+    audience = INTERNAL + visibility_key
+    topic = stream.Topic(request.organisation.pk, topic_name, key=str(request.organisation.pk), audience=audience)
 
     def has_same_visibility(person: Person) -> bool:
         return get_internal_visibility(person).key == visibility_key
@@ -171,7 +176,11 @@ def overview_poll(request: Request, topic_name: str) -> HttpResponse:
 
 
 def build_access_check(by: Principal, audience: str, subject: OrganisationRow) -> Callable[[], bool]:
-    """Return a callback that checks whether the person is still active and may see `subject` as this audience."""
+    """Return a callback that checks whether the viewer of an open stream is still active and may see `subject`.
+
+    An audience encodes whether a viewer sees internal details, and which services. The stream is rendered for one
+    audience, so the check also fails if the viewer's audience changes.
+    """
     is_internal = audience.startswith(INTERNAL)
     get_current_audience = get_internal_audience if is_internal else get_member_audience
     initial_audience = get_current_audience(by)

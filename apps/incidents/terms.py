@@ -111,7 +111,7 @@ def define_severity(
     if respond_minutes is not None and not 1 <= respond_minutes <= MAX_RESPONSE_MINUTES:
         raise InvalidInputError("Response time must be between 1 minute and 1 week.", field="respond_minutes")
     name = validation.clean_text(name, "name", limit=40, required=False)
-    meaning = clean_text(meaning, "meaning", limit=300, required=False)
+    meaning = clean_text(meaning, "meaning", limit=300, required=False)  # this variant also accepts CRLF line endings
     single_line_meaning = " ".join(meaning.split())
     values = {"name": name, "meaning": single_line_meaning, "respond_minutes": respond_minutes}
 

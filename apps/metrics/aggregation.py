@@ -118,14 +118,17 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
 def select_runs(selection: Selection) -> QuerySet[Rollback]:
     """Return the selected approved runs. Each counts in the month in which its incident was declared.
 
-    A member of a coordinated rollback has its group's times and outcome. Callers count each group once.
+    A coordinated rollback is a group of runs. Each of them takes its times and outcome from the group, and callers
+    must count the group once.
     """
-    # `decided_at`, which is aliased below, is when the outer run or its group was approved.
+    # Runs of the same incident that were approved earlier, along with their group if they have one. The group test
+    # excludes the outer run's own group. `decided_at`, aliased below, is when the outer run or its group was approved.
     earlier_runs = _get_approved_rollbacks().filter(
         Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at")),
         incident=OuterRef("incident"),
         approved_at__lt=OuterRef("decided_at"),
     )
+    # Follow-up stages are the checks after a run. In a group, a failure of any run's checks counts.
     failed_follow_ups = FollowUpStage.objects.filter(state=StageState.FAILED)
     follow_up_failed = Case(
         When(group=None, then=Exists(failed_follow_ups.filter(rollback=OuterRef("pk")))),
@@ -179,13 +182,15 @@ METRIC_SOURCES: dict[str, MetricSource] = {
 
 
 def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[GroupKey, dict[str, MetricStats]]]:
-    """Return `{grouping: {group: {metric name: stats}}}` for each of `groupings` and for OVERALL.
+    """Return `{grouping: {group: {metric name: stats}}}`, such as the stats for each month or each service.
 
-    Percentiles are computed in Python so that each case is read once. Postgres would need a query per grouping.
+    The totals are under `[OVERALL][OVERALL]`. Percentiles are computed in Python so that each incident and rollback is
+    read once; Postgres would need a query per grouping.
     """
     stats: dict[str, dict[GroupKey, dict[str, MetricStats]]] = {
         grouping: defaultdict(dict) for grouping in (OVERALL, *groupings)
     }
+    # One query reads all the incident metrics, and another all the rollback metrics.
     for get_rows in (select_incidents, select_runs):
         is_incident = get_rows is select_incidents
         sources = {name: source for name, source in METRIC_SOURCES.items() if source.get_rows is get_rows}
@@ -193,8 +198,14 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[G
         group_columns = {
             grouping: _get_group_expression(selection, grouping, is_incident=is_incident) for grouping in groupings
         }
-        queryset = get_rows(selection) if is_incident else _alias_data_loss(select_runs(selection))
-        case_id = F("pk") if is_incident else Coalesce("group_id", "pk", output_field=UUIDField())
+        queryset: QuerySet[Incident] | QuerySet[Rollback]
+        case_id: F | Coalesce  # rows with the same case ID count once
+        if is_incident:
+            queryset = select_incidents(selection)
+            case_id = F("pk")
+        else:
+            queryset = _alias_data_loss(select_runs(selection))
+            case_id = Coalesce("group_id", "pk", output_field=UUIDField())  # a group of runs is one rollback
         # Each row has one value per metric, then one key per grouping, then the case ID.
         rows = list(queryset.order_by().values_list(*value_columns, *group_columns.values(), case_id))
 
@@ -206,10 +217,13 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[G
 
 
 def _compute_group_stats(sources: dict[str, MetricSource], rows: Sequence[Sequence[object]]) -> dict[str, MetricStats]:
-    """Return the stats by metric name. Each row starts with one value per source, and ends with its case ID."""
+    """Return the stats by metric name. Each row starts with one value per metric in `sources`.
+
+    A row ends with its case ID, which identifies the incident or rollback. Rows with the same case ID count once.
+    """
     if not rows:
         return {}
-    rows_by_case_id = {row[-1]: row for row in rows}  # the members of a coordinated rollback count as one case
+    rows_by_case_id = {row[-1]: row for row in rows}
     stats = {}
     for column, (name, source) in enumerate(sources.items()):
         values = [row[column] for row in rows_by_case_id.values()]
@@ -220,13 +234,14 @@ def _compute_group_stats(sources: dict[str, MetricSource], rows: Sequence[Sequen
 def select_cases(selection: Selection, metric: Metric, missed_target: float | None = None) -> QuerySet[Any]:
     """Return the incidents or runs behind a metric. With `missed_target`, return only those that miss that target.
 
-    A ratio's rows are annotated with `good`, whether they count towards it. Other rows have their value in `took`.
+    For a ratio, the annotation `good` says whether a row is in the numerator, even if the ratio counts bad outcomes.
+    For other metrics, the annotation `took` is the measured value: a duration or a percentage.
     """
     source = METRIC_SOURCES[metric.name]
     rows = source.get_rows(selection).filter(source.case_filter)
     if metric is LOSS_RATE:
         rows = _alias_data_loss(rows)
-    if source.get_rows is select_runs:  # a coordinated rollback is listed once, as its first selected member
+    if source.get_rows is select_runs:  # the runs of a group are one rollback, so list only the first
         earlier_members = select_runs(selection).filter(group=OuterRef("group"), number__lt=OuterRef("number"))
         rows = rows.filter(Q(group=None) | ~Exists(earlier_members)).select_related("incident__service", "group")
     else:
@@ -236,7 +251,7 @@ def select_cases(selection: Selection, metric: Metric, missed_target: float | No
         rows = rows.annotate(good=ExpressionWrapper(source.match_filter, BooleanField()))
         if missed_target is None:
             return rows
-        # If a higher ratio is better, the misses are the rows that do not count towards it, and vice versa.
+        # If a higher ratio is better, the misses are the rows outside the numerator. Otherwise they are those in it.
         return rows.filter(good=not metric.higher_is_better)
 
     rows = rows.annotate(took=F(source.value_field))
@@ -264,8 +279,10 @@ def _filter_by_selection(rows: QuerySet[Row], selection: Selection, date_field: 
     rows = filter_by_visibility(rows, selection.visibility).filter(**period_lookups)
     if selection.service:
         rows = rows.filter(service__slug__or_former=selection.service)
-    is_practice = non_production_filter("environment__")
-    return rows.filter(is_practice) if selection.practice else rows.exclude(is_practice)
+    is_non_production = non_production_filter("environment__")
+    if selection.practice:  # selects non-production environments instead of production
+        return rows.filter(is_non_production)
+    return rows.exclude(is_non_production)
 
 
 def _get_group_expression(selection: Selection, grouping: str, *, is_incident: bool) -> F | TruncMonth:
@@ -292,14 +309,17 @@ def _group_by_column(rows: Iterable[Sequence[Any]], column: int) -> dict[GroupKe
 
 
 def _build_value_expression(source: MetricSource) -> Case:
-    """Return an expression for a row's value, or whether it matches; null if it is not a case of this metric."""
+    """Return an SQL expression for a row's value in a metric, which is NULL unless the row passes `case_filter`.
+
+    For a ratio, which has a `match_filter`, the value is a boolean: whether the row is in the numerator.
+    """
     if source.match_filter is None:
         return Case(When(source.case_filter, then=F(source.value_field)), output_field=source.output_field())
     return Case(When(source.case_filter & source.match_filter, then=True), When(source.case_filter, then=False))
 
 
 def _compute_stats(source: MetricSource, outcomes: Iterable[Any]) -> MetricStats:
-    """Aggregate one metric's values. None marks a row that is not a case of this metric."""
+    """Aggregate one metric's values. None marks a row to which the metric does not apply."""
     sorted_values = sorted(outcome for outcome in outcomes if outcome is not None)
     if not sorted_values:
         return MetricStats()

@@ -67,13 +67,17 @@ class Failure:
     rolled_back_at: list[datetime] = field(default_factory=list)
 
     def get_recovery_time(self, deployed_at: datetime, *, is_live: bool) -> timedelta | None:
-        """Return the time from the start of the failure until recovery, or None if it has not recovered."""
+        """Return the time from the start of the release's failure until recovery, or None if it has not recovered.
+
+        Recovery is its last rollback or, if it has none or is still live, the resolution of its last incident.
+        """
         first_incident_at = min((incident.started_at for incident in self.incidents), default=deployed_at)
         started_at = max(deployed_at, first_incident_at)  # a release cannot fail before it is deployed
         resolution_times = [incident.resolved_at for incident in self.incidents if incident.resolved_at]
         are_all_resolved = len(resolution_times) == len(self.incidents)
-        if self.rolled_back_at and not is_live:
-            recovered_at = max(self.rolled_back_at)
+        rollback_times = self.rolled_back_at
+        if rollback_times and not is_live:
+            recovered_at = max(rollback_times)
         elif self.incidents and are_all_resolved:
             recovered_at = max(resolution_times)
         else:
@@ -83,7 +87,7 @@ class Failure:
 
 def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
     """Return the metrics of each service with a visible production environment, most deployments first."""
-    if selection.practice:
+    if selection.practice:  # only non-production environments are selected
         return []
     # Environments and releases are passed on as lists. As nested subqueries, Postgres repeated them for every row when
     # its statistics were out of date.
@@ -97,16 +101,17 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
             active_service_ids.add(service_id)
             live_release_ids.add(live_release_id)
 
-    production = Deployment.objects.filter(environment__in=environment_ids)
-    counted = list(_select_counted(production, selection).values_list("service", "release", "deployed_at"))
-    deployment_counts = Counter(service_id for service_id, _, _ in counted)
-    release_ids = {release_id for _, release_id, _ in counted if release_id is not None}
-    tracked_since = _get_tracking_starts(production)
-    failures = _collect_failures(production.filter(release__in=release_ids))
+    deployments = Deployment.objects.filter(environment__in=environment_ids)
+    # A release counts once, at its first production deployment.
+    first_deployments = list(_select_counted(deployments, selection).values_list("service", "release", "deployed_at"))
+    deployment_counts = Counter(service_id for service_id, _, _ in first_deployments)
+    release_ids = {release_id for _, release_id, _ in first_deployments if release_id is not None}
+    tracked_since = _get_tracking_starts(deployments)
+    failures = _collect_failures(deployments.filter(release__in=release_ids))
 
     # One entry per failed release of a service. It is None if the release has not recovered.
     recovery_times: dict[UUID, list[timedelta | None]] = defaultdict(list)
-    for service_id, release_id, deployed_at in counted:
+    for service_id, release_id, deployed_at in first_deployments:
         if failure := failures.get(release_id):
             recovery_time = failure.get_recovery_time(deployed_at, is_live=release_id in live_release_ids)
             recovery_times[service_id].append(recovery_time)
@@ -134,8 +139,9 @@ def _select_environments(selection: Selection) -> QuerySet[Environment]:
 def _select_counted(production: QuerySet[Deployment], selection: Selection) -> QuerySet[Deployment]:
     """Return the first production deployment of each release, if it is in the selected period.
 
-    A discovered deployment that was already live when tracking began is not counted.
+    A deployment that was discovered by polling the provider is not counted if it predates tracking.
     """
+    # Count only deployments that went live. Registered, backdated ones could not be observed, so assume that they did.
     was_served = Q(served_at__isnull=False)
     was_rolled_back = ~Q(rolled_back_by="")
     is_imported_history = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)
@@ -161,6 +167,7 @@ def _get_tracking_starts(production: QuerySet[Deployment]) -> dict[UUID, datetim
 
 
 def _count_tracked_days(selection: Selection, tracked_since: datetime | None) -> int:
+    """Return the number of days in the selected period, up to today, on which deployments were tracked."""
     if tracked_since is None:
         return 0
     first_day = max(selection.since, timezone.localdate(tracked_since, selection.zone))
@@ -170,11 +177,14 @@ def _count_tracked_days(selection: Selection, tracked_since: datetime | None) ->
 
 def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failure]:
     """Map each release of these deployments that was rolled back, or caused an incident, to its failure."""
+    # A run rolls back from the deployment `previous` to `target`. It has started once it has called a provider.
     started_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
-    runs = started_runs.exclude(target__release=F("previous__release"))  # those did not replace the release
+    runs = started_runs.exclude(target__release=F("previous__release"))  # skip runs that kept the same release
     surviving_incident = Coalesce("incident__merged_into", "incident")
     run_rows = list(runs.values_list("previous__release", surviving_incident, "state", "finished_at"))
     run_incident_ids = {incident_id for _, incident_id, _, _ in run_rows}
+
+    # The real incidents that blame one of the deployments (the suspect), or that led to one of those runs.
     incidents = (
         Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in=run_incident_ids))
         .filter(merged_into=None, drill=None)
@@ -189,7 +199,7 @@ def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failur
         if incident.suspect_release_id:
             failures[incident.suspect_release_id].incidents.append(incident)
     for release_id, incident_id, state, finished_at in run_rows:
-        if incident_id in incidents:
+        if incident_id in incidents:  # otherwise it was, for example, a drill or a false alarm
             failures[release_id].incidents.append(incidents[incident_id])
             if state == RollbackState.SUCCEEDED and finished_at:
                 failures[release_id].rolled_back_at.append(finished_at)
@@ -205,11 +215,13 @@ def _select_external_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet[De
 
     A rollback also marks the earlier deployments that it skips over. Only the latest marked one was live.
     """
+    # `rolled_back_by` is a label with the rollback's time, so it is the same for all deployments that it marked.
     later_in_same_rollback = Deployment.objects.filter(
         environment=OuterRef("environment"),
         rolled_back_by=OuterRef("rolled_back_by"),
         deployed_at__gt=OuterRef("deployed_at"),
     )
+    # A run's `previous` is the deployment that it rolled back. `first_call_at` is set once it calls a provider.
     portal_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous=OuterRef("pk"))
     rolled_back = filter_service_wide_rollbacks(deployments)
     return rolled_back.exclude(Exists(later_in_same_rollback)).exclude(Exists(portal_runs))

@@ -44,7 +44,11 @@ def get_case_ordering(metric: Metric) -> str:
 
 
 def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
-    """Convert an annotated incident or rollback from `aggregation.select_cases` for display and the API."""
+    """Convert an incident or rollback from `aggregation.select_cases` into one sample of a metric.
+
+    For a ratio, `row.good` says whether the row is in the numerator, even if the ratio counts bad outcomes. For other
+    metrics, `row.took` is the measured value: a duration or a percentage.
+    """
     run = row if isinstance(row, Rollback) else None
     incident = run.incident if run else row
     if run and run.group:
@@ -56,12 +60,13 @@ def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
 
     minutes = None
     if metric.is_ratio:
-        counts_towards_ratio = row.good  # for some metrics, this is the bad outcome
-        meets_target = counts_towards_ratio == metric.higher_is_better
+        is_in_numerator = row.good
+        # Being in the numerator is desirable exactly when a higher ratio is better.
+        meets_target = is_in_numerator == metric.higher_is_better
         if run:
             label = (run.group or run).get_state_display()
         else:  # the only ratio of incidents is the false positive rate
-            label = "False positive" if counts_towards_ratio else "True positive"
+            label = "False positive" if is_in_numerator else "True positive"
     elif metric.is_duration:
         minutes = round(row.took.total_seconds() / 60, 2)
         label = metric.format_value(minutes)
@@ -76,7 +81,10 @@ def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
 
 
 def iter_csv_rows(metrics_report: Report) -> Iterator[dict[str, str]]:
-    """Yield one CSV row per group and metric, starting with the whole period."""
+    """Yield one CSV row per group and metric, starting with the whole period.
+
+    The released column names are "figure" for the metric, "cases" for the sample size and "nine_of_ten" for the p90.
+    """
     for row in [ReportRow("", WHOLE_PERIOD_LABEL, metrics_report.overall), *metrics_report.rows]:
         for result in row.metrics:
             yield {

@@ -71,7 +71,7 @@ def update_cause(request: Request, pk: UUID) -> HttpResponse:
     form = CauseForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
         return render_invalid_form(request, incident, form, "Identify cause")
-    no_release = form.cleaned_data["suspect"] is None
+    no_release = form.cleaned_data["suspect"] is None  # a blank suspect states that no release caused the incident
     lifecycle.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
     messages.success(request, "Cause saved.")
     return redirect(incident)

@@ -169,6 +169,7 @@ class EditIncidentForm(forms.Form):
     def __init__(self, data: QueryDict | None = None, *, incident: Incident) -> None:
         initial = {name: getattr(incident, name) for name in self.base_fields}
         super().__init__(data, initial=initial, auto_id="right_%s")
+        # A form that was opened before someone resolved the incident is submitted without the field.
         was_opened_before_resolution = bool(data and "resolved_at" not in data)
         if incident.resolved_at is None or was_opened_before_resolution:
             del self.fields["resolved_at"]
@@ -212,13 +213,14 @@ class AffectedForm(forms.Form):
     )
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, auto_id: str = "id_%s") -> None:
-        marks = incident.affected.all()
-        component_ids = [mark.component_id for mark in marks if mark.component_id]
-        client_ids = [mark.client_id for mark in marks if mark.client_id]
+        """Preselect the components (the "parts" field) and the clients that the incident already affects."""
+        affected_rows = incident.affected.all()
+        component_ids = [row.component_id for row in affected_rows if row.component_id]
+        client_ids = [row.client_id for row in affected_rows if row.client_id]
         super().__init__(data, initial={"parts": component_ids, "clients": client_ids}, auto_id=auto_id)
 
         services = scope.get_services(incident)
-        if len(services) > 1:
+        if len(services) > 1:  # show which service each component belongs to
             field = self.fields["parts"]
             assert isinstance(field, forms.ModelMultipleChoiceField)
             field.label_from_instance = lambda obj: f"{obj.service.name}: {obj.name}"  # type: ignore[method-assign]
@@ -239,7 +241,7 @@ class AffectedForm(forms.Form):
         field.widget.choices = [(option.pk, field.label_from_instance(option)) for option in field.queryset]
 
     def _add_impact_fields(self, incident: Incident) -> None:
-        """Add an impact field for each component that is already marked, directly after the components."""
+        """Add an impact field for each component that is already marked as affected."""
         for _, component, impact in list_component_marks(incident):
             self.fields[f"impact_{component.pk}"] = forms.ChoiceField(
                 label=f"Impact on {component.name}",
@@ -247,14 +249,16 @@ class AffectedForm(forms.Form):
                 initial=impact,
                 choices=[("", "Same as the service"), *ImpactLevel.choices],
             )
-        self.order_fields([name for name in self.fields if name != "clients"])  # the unlisted field goes last
+        # Django puts unlisted fields last, so this moves "clients" below the new fields.
+        self.order_fields([name for name in self.fields if name != "clients"])
 
     def get_impacts(self) -> dict[UUID, str]:
         """Return the submitted impacts of the selected components by ID."""
         impacts = {}
-        for component in self.cleaned_data.get("parts", ()):
+        selected_components = self.cleaned_data.get("parts", ())
+        for component in selected_components:
             field_name = f"impact_{component.pk}"
-            if field_name in self.fields and field_name in self.data:
+            if field_name in self.fields and field_name in self.data:  # a newly selected component has no field yet
                 impacts[component.pk] = self.cleaned_data[field_name]
         return impacts
 
@@ -266,6 +270,7 @@ class CauseForm(forms.Form):
     reason = forms.CharField(label="Evidence", max_length=500, required=False)
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
+        """Offer the releases of the incident's environments as its cause, with the current suspect preselected."""
         suspect = incident.visible_suspect
         super().__init__(data, initial={"suspect": suspect.pk if suspect else None}, auto_id="cause_%s")
         environment_ids = ",".join(map(str, scope.get_environment_ids(incident)))

@@ -60,7 +60,8 @@ def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
     """Show the full timeline, latest first, with pagination and filters."""
     incident = get_internal_incident(request, pk)
     form = TimelineFilterForm(request.GET)
-    cursor = audit_entries.parse_int_param(request, "before", 0, audit_entries.MAX_SEQ)
+    # The cursor is an event sequence number. 0 selects the newest page.
+    cursor = audit_entries.parse_int_param(request, "before", default=0, maximum=audit_entries.MAX_SEQ)
     audience = streams.get_internal_audience(request.person)
     entries, next_cursor = incident_timeline.get_page(incident.pk, audience, cursor, form.get_filter())
     older_url = update_query_string(request, before=next_cursor) if next_cursor else ""

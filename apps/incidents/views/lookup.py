@@ -47,5 +47,6 @@ def render_incident_page(
     """Render a page below the incident's header. The default status is 422 if the context's `form` has errors."""
     form = context.get("form")
     default_status = 422 if isinstance(form, BaseForm) and form.errors else 200
-    page_context = {**context, "incident": incident, "strip": build_header_context(incident, tab)}
+    header_context = build_header_context(incident, tab)
+    page_context = {**context, "incident": incident, "strip": header_context}
     return render(request, template, page_context, status=status or default_status)

@@ -72,7 +72,8 @@ def download_attachment(request: Request, pk: UUID, attachment_id: UUID) -> Http
 def build_download_response(attachment: Attachment) -> HttpResponse:
     """Return the file with headers that stop browsers from rendering it in the portal's origin."""
     response = HttpResponse(bytes(attachment.content), content_type=attachment.media_type)
-    response["Content-Disposition"] = content_disposition_header(True, attachment.name) or "attachment"
+    disposition = content_disposition_header(as_attachment=True, filename=attachment.name)
+    response["Content-Disposition"] = disposition or "attachment"
     response["Content-Security-Policy"] = "sandbox; default-src 'none'"
     response["X-Content-Type-Options"] = "nosniff"
     return response
