@@ -107,9 +107,13 @@ class ConnectionResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, connection: Connection, remarks: Mapping[UUID, list[str]] | None = None) -> Self:
-        """Serialize a connection. For a list, pass the organisation's `remarks` to avoid loading them per row."""
+        """Serialize a connection.
+
+        `remarks` are warnings about sharing an account with production, by connection ID. Pass them when serializing a
+        list, to avoid loading them per row.
+        """
         remarks_by_id = collect_remarks(connection.organisation_id) if remarks is None else remarks
-        withheld_reason = credentials.get_withheld_reason(connection)
+        withheld_reason = credentials.get_withheld_reason(connection)  # why its credentials are blocked, if they are
         return cls(
             id=connection.pk,
             name=connection.name,

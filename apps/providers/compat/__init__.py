@@ -60,7 +60,7 @@ def install() -> None:
 def _patch_classes() -> None:
     """Add the old keywords and member names to the SDK's classes.
 
-    Instances cross between the portal and a plugin in both directions, so subclasses or proxies would not do.
+    The classes are patched in place, because the portal and legacy plugins exchange instances in both directions.
     """
     for target, keywords in KEYWORDS.items():
         _patch_method_keywords(target, keywords)
@@ -69,7 +69,7 @@ def _patch_classes() -> None:
         for old, new in members.items():
             setattr(owner, old, _build_member_alias(owner, old, new))
         overridable_members = dict(members)
-        if owner.__name__ == "Provider":  # its subclasses also implement the capability protocols
+        if owner.__name__ == "Provider":  # plugins also define optional methods that Provider itself does not declare
             overridable_members.update(CAPABILITY_METHODS)
         _honour_old_overrides(owner, overridable_members)
 
@@ -93,18 +93,18 @@ def _patch_method_keywords(target: str, keywords: Mapping[str, str]) -> None:
 
 
 def _build_member_alias(owner: type, old: str, new: str) -> object:
-    """Return a class attribute that makes the member `new` available under the name `old`."""
+    """Return an alias to install as `owner.<old>`, so that older plugins can still use a member renamed to `new`."""
     member = inspect.getattr_static(owner, new, None)
     if isinstance(member, classmethod | staticmethod):
         return member
     is_dataclass_field = new in getattr(owner, "__dataclass_fields__", ())
-    if not inspect.isfunction(member) or is_dataclass_field:
+    if not inspect.isfunction(member) or is_dataclass_field:  # a field is data even if its default is a function
         return property(attrgetter(new))
 
     @functools.wraps(member)
     def forward(self: object, *args: object, **kwargs: object) -> object:
-        # Call the nearest override of the new name. Skip a class that also defines the old name: that is a plugin's
-        # override calling this alias through super(), and calling it again would recurse.
+        # Dispatch to the most derived override of the new name, skipping classes that define both names. There, the
+        # new name is a copy of a plugin's old-name override, which called this alias via super() and would recurse.
         for cls in type(self).__mro__:
             attributes = vars(cls)
             if new in attributes and old not in attributes:

@@ -80,7 +80,13 @@ class RequestsSession:
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
         secrets = (single_sign_on.get_config().client_secret,)
         request = http_client.Request(
-            "The identity provider", method, url, headers, body, secrets, display_path="sign-in"
+            name="The identity provider",
+            method=method,
+            url=url,
+            headers=headers,
+            body=body,
+            secrets=secrets,  # redacted from error messages
+            display_path="sign-in",
         )
         try:
             return RequestsResponse(http_client.send(request, LIMITS))

@@ -29,11 +29,13 @@ def list_ambient_credentials(connection: Connection) -> tuple[Account, ...]:
     """
     provider = registry.get_provider(connection.provider)
     access = credentials.build_config(connection, credentials.read_credentials_or_empty(connection))
-    runner = connection.runner if provider.runner_kind == JobKind.HTTP else None
+    runner = connection.runner if provider.runner_kind == JobKind.HTTP else None  # runner tokens apply only to HTTP
     try:
         identities = provider.list_ambient_credentials(access)
         urls = provider.list_runner_token_urls(access) if runner else ()
-    except Exception:  # approval rules need a conservative answer even if user input breaks the adapter
+    except Exception:
+        # User input can break an adapter. Approval rules depend on this result, so assume the worst: a credential that
+        # the provider's other connections may share.
         logger.exception("Could not determine the credentials of connection %s; assuming shared ones.", connection.pk)
         identities = (Account.from_names(f"{provider.name} credential"),)
         urls = (connection.base_url,)
@@ -43,13 +45,16 @@ def list_ambient_credentials(connection: Connection) -> tuple[Account, ...]:
 
 
 def _list_runner_tokens(runner: Runner, urls: Sequence[str]) -> list[Account]:
-    """Return the token of each `[http.NAME]` table in the runner's configuration that lists a host of the URLs."""
-    if runner.last_seen_at is None:  # it has not reported its tables since it enrolled, so any may have a token
+    """Identify the tokens that the runner would add to requests for these URLs.
+
+    The runner's TOML configuration has `[http.NAME]` tables, each with a list of hosts and optionally a token.
+    """
+    if runner.last_seen_at is None:  # its configuration is not reported yet, so assume that it has a token
         return [Account.from_names(RUNNER_CREDENTIAL_KIND, table=str(runner.pk))]
     endpoints = []
     for url in urls:
         origin = "/".join(url.split("/")[:3]).lower()  # scheme://host:port
-        with suppress(InvalidMessageError):  # the runner is never sent such a URL
+        with suppress(InvalidMessageError):  # an invalid URL is never sent to the runner
             endpoints.append(str(parse_url(origin).endpoint))
 
     tokens = []

@@ -17,7 +17,7 @@ def deliver_anchors() -> int:
 
 
 def _post_anchor(url: str, body: bytes) -> None:
-    """Post one anchor. Raises unless the response is 2xx; the error names only the host, not the full URL."""
+    """Post one audit log anchor. Raises unless the response is 2xx; the error names only the host, not the full URL."""
     parts = urlsplit(url)
     name = f"Webhook {parts.hostname}"
     # The path and query may contain a token, so redact them unless they are trivial, such as "/".

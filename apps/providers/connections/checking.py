@@ -45,25 +45,25 @@ def run_provider_check(connection: Connection) -> list[Finding]:
             return provider.check_connection(config)
         status = config.runner.get_status()
         if status.unavailable_reason:
-            return [Finding("error", status.unavailable_reason, "runner", category=ErrorCategory.UNREACHABLE)]
+            return [Finding("error", status.unavailable_reason, code="runner", category=ErrorCategory.UNREACHABLE)]
         return [
-            Finding("ok", f"The runner “{status.name}” is online.", "runner"),
+            Finding("ok", f"The runner “{status.name}” is online.", code="runner"),
             *access_check.check_access(provider, config, status),
             *provider.check_connection(config),
         ]
     except CredentialsWithheldError as error:
-        return [Finding("error", str(error), "credentials-withheld")]
+        return [Finding("error", str(error), code="credentials-withheld")]
     except ProviderError as error:
         return [Finding.from_error(error, "connection")]
     except (DecryptionError, EncryptionKeysError) as error:
-        return [Finding("error", str(error), "connection")]
+        return [Finding("error", str(error), code="connection")]
 
 
 def ensure_checked(connection: Connection, *, since: datetime) -> Connection:
     """Return the connection with the findings of a check made after `since`, running one if there is none.
 
-    Threads that need the same connection wait for one check. It is audit-logged only if its errors differ from those of
-    the previous check. `checked_at` is None if the connection was changed meanwhile. Call it outside a transaction.
+    Concurrent threads share one check, which is audit-logged only if its errors have changed. If the connection is
+    edited during the check, the result is discarded and `checked_at` is None. Call this outside a transaction.
     """
     if _is_checked_since(connection, since):
         return connection
@@ -90,12 +90,13 @@ def save_findings(
 ) -> Connection | None:
     """Store a check's findings. Return None, and store nothing, if the connection changed while it was being checked.
 
-    A routine check that confirms the previous one records no event.
+    `is_routine` marks an automatic check, which is audit-logged only if its errors differ from the previous check's.
     """
     stored = serialize_findings(findings, previous=connection.findings)
-    # Findings can change which account the connection targets, unless a routine check reports the same names.
-    has_same_target = is_routine and list_names(stored) == list_names(connection.findings)
-    change_tracking = nullcontext() if has_same_target else track_change(connection)
+    # Findings identify the provider account, which decides whether the connection counts as production.
+    # Skip tracking that only when a routine check reports the same account.
+    has_same_account = is_routine and list_names(stored) == list_names(connection.findings)
+    change_tracking = nullcontext() if has_same_account else track_change(connection)
     with change_tracking:
         locked_connection = Connection.objects.select_for_update(no_key=True).get(pk=connection.pk)
         if locked_connection.version != connection.version:

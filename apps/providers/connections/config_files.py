@@ -8,7 +8,10 @@ from rollback_portal.sdk.contract import ConnectionConfig, Provider
 
 
 def import_config_file(provider: Provider, entered: ConnectionConfig) -> ConnectionConfig:
-    """Return the input with the file replaced by its values, which still need validation. Raises InvalidInputError."""
+    """Expand a configuration file pasted as a credential, such as a kubeconfig, into the values that it contains.
+
+    The result still needs validation. Raises InvalidInputError.
+    """
     if not isinstance(provider, SupportsConfigFile):
         return entered
     try:

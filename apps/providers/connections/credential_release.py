@@ -72,9 +72,9 @@ def apply_approved_release(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def handle_move(connection: Connection, *, by: Actor) -> None:
-    """React to a saved change of the destination: request approval if secrets are now withheld.
+    """After a connection is pointed at another server, ask a second user to approve sending its secrets there.
 
-    Without a second user to ask, the secrets move with the connection. The change itself is never refused.
+    The secrets are withheld until then. If there is no second user to ask, they are released at once.
     """
     withdraw_requests(connection, by=by, reason="the connection's destination changed")
     credentials = read_credentials_or_empty(connection)
@@ -85,10 +85,12 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
     is_released = False
     try:
         with transaction.atomic():
-            permissions.may_connect(by).raise_if_denied()  # the issuer of an enrolment token may have left since
+            # After a runner enrols, `by` is whoever issued its token, who may have lost this permission since.
+            permissions.may_connect(by).raise_if_denied()
             pending_change = request_second_approval(_build_change(connection, credentials), by=by)
         is_released = pending_change is None  # there is no second user to ask
-    except ApplicationError as error:  # the user sees this error if they request the release on the connection's page
+    except ApplicationError as error:
+        # Do not fail the move. The secrets stay withheld, and requesting approval by hand shows the user this error.
         logger.info("Could not request the release of the credentials of connection %s: %s", connection.pk, error.code)
 
     if is_released:
@@ -99,37 +101,44 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
 
 
 def handle_enrolment(connection: Connection, *, by: Actor) -> None:
-    """Rebind or withhold the connection's secrets after its runner enrolled with a token that `by` issued."""
+    """Decide whether the connection's secrets may go to the machine that has just enrolled as its runner.
+
+    `by` issued the enrolment token. Secrets are sent only to the destination that they are bound to, which includes the
+    runner's enrolment, so a new enrolment normally needs a second user's approval.
+    """
     credentials = read_credentials_or_empty(connection)
     bound = destinations.get_bound(connection)
     current = destinations.get_current(connection, credentials)
     is_first_enrolment = bound.runner_id == current.runner_id and bound.enrolled_at is None
     actor_id = str(by.pk) if by.pk else None
     if is_first_enrolment and bound.token_issuer_id == actor_id:
-        # The secrets were entered for the machine that this user was about to enrol.
+        # This user's token was already pending when the secrets were entered, so they were meant for this machine.
         bind(connection, replace(bound, enrolled_at=current.enrolled_at, token_issuer_id=None))
 
     differences = destinations.list_differences(connection, credentials)
     if all(difference.is_enrolment for difference in differences):
-        handle_move(connection, by=by)
-    else:  # the destination also changed otherwise, and issuing a token must not count as consent to that
+        handle_move(connection, by=by)  # requests approval if anything differs
+    else:
+        # Something else, such as the URL, changed too. Issuing a token is not consent to that, so request nothing.
         withdraw_requests(connection, by=by, reason="the connection's runner was enrolled")
 
 
 def exposes_portal_identity(
     provider: Provider, access: ConnectionConfig, organisation_id: UUID, runner_id: Any
 ) -> bool:
-    """Return True if the credentials name a portal identity whose tokens would reach an unapproved destination.
+    """Return True if the connection would send tokens from the portal's own cloud identity to an unapproved server.
 
-    Anyone can enter such credentials, as they contain no secret. Only cluster tokens are affected: other adapters
-    refuse to use the portal's identity with a custom URL or a runner.
+    Credentials such as a cloud role's name contain no secret, so anyone could enter them with a server of their own and
+    collect the tokens. Only Kubernetes is affected; other adapters refuse that identity with a custom URL or a runner.
     """
     if not access.may_use_portal_identity or not access.credentials:
         return False
     has_custom_destination = bool(access.base_url or runner_id)
     if not has_custom_destination:
         return False
-    if provider.signs_in_as_portal(access) or not provider.list_ambient_credentials(access):
+    if provider.signs_in_as_portal(access):  # uses the pod's service account, not a cloud identity
+        return False
+    if not provider.list_ambient_credentials(access):  # uses only stored secrets
         return False
 
     # The destination is approved if a connection may already send the same credentials to it.
@@ -162,7 +171,7 @@ def withdraw_requests(connection: Connection, *, by: Actor, reason: str) -> None
 
 
 def _release(connection: Connection, credentials: Mapping[str, object], by: Actor) -> None:
-    """Bind withheld credentials to the current destination, and clear the outdated connection check."""
+    """Allow credentials that were blocked by a change of server to be sent to the new one, and clear the last check."""
     differences = destinations.list_differences(connection, credentials)
     if not differences:
         return
@@ -183,11 +192,11 @@ def _build_change(connection: Connection, credentials: Mapping[str, object]) -> 
     lines = [Truncator(f"{difference.label}: {difference.value}").chars(max_length) for difference in differences]
     destination = destinations.get_current(connection, credentials)
     return SensitiveChange(
-        RELEASE_ACTION,
-        connection,
-        f"Send the stored credentials for “{connection}” to a new destination",
-        {"connection": str(connection.pk), "destination": destination.as_json()},
-        frozenset({APPROVE}),
+        action=RELEASE_ACTION,
+        subject=connection,
+        title=f"Send the stored credentials for “{connection}” to a new destination",
+        arguments={"connection": str(connection.pk), "destination": destination.as_json()},
+        affected_permissions=frozenset({APPROVE}),
         detail="; ".join(lines),
     )
 

@@ -89,14 +89,14 @@ def get_withheld_reason(connection: Connection) -> str:
 def load_config(connection: Connection) -> ConnectionConfig:
     """Return the connection's URL, settings, decrypted credentials and runner, for requests to its provider.
 
-    Raises CredentialsWithheldError if the credentials were entered for another destination, and otherwise
-    DecryptionError or EncryptionKeysError. All have a user-facing message.
+    Raises CredentialsWithheldError if the credentials were entered for a different server, and DecryptionError or
+    EncryptionKeysError if they cannot be decrypted. All have a user-facing message.
     """
     credentials = read_credentials(connection)
     _require_bound_destination(connection, credentials)
     config = build_config(connection, credentials)
     if config.runner and destinations.list_secret_names(connection, credentials):
-        # Mark the channel as carrying secrets, because another machine may enrol as the runner while it is in use.
+        # `has_secrets` ties jobs to the runner's current machine, so one that enrols later cannot receive the secrets.
         return replace(config, runner=DatabaseChannel(connection, has_secrets=True))
     return config
 
@@ -108,9 +108,9 @@ def load_offline_config(connection: Connection) -> ConnectionConfig:
 
 def build_config(connection: Connection, credentials: Mapping[str, object]) -> ConnectionConfig:
     """Return the connection's configuration with the given credentials."""
-    runner = DatabaseChannel(connection) if connection.runner_id else None
-    access = ConnectionConfig(connection.base_url, connection.settings, credentials, connection.name, runner)
-    return add_identity(access, connection.organisation_id)
+    runner_channel = DatabaseChannel(connection) if connection.runner_id else None
+    config = ConnectionConfig(connection.base_url, connection.settings, credentials, connection.name, runner_channel)
+    return add_identity(config, connection.organisation_id)  # what the organisation needs to assume a cloud role
 
 
 def _require_bound_destination(connection: Connection, credentials: Mapping[str, object]) -> None:

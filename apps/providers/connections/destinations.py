@@ -60,18 +60,23 @@ class Difference:
 
 
 def list_secret_names(connection: Connection, credentials: Mapping[str, object]) -> list[str]:
-    """Return the names of the credentials that are sent to the destination. An undeclared one counts as sent."""
+    """Return the names of the credentials that are sent to the provider's server.
+
+    That is all of them, except those declared as only verifying incoming webhooks (`is_inbound_only`) or as identifying
+    the server (`is_destination`), such as a CA certificate.
+    """
     fields = registry.get_provider(connection.provider).credentials
     exempt_names = {field.name for field in fields if field.is_inbound_only or field.is_destination}
     return [name for name in credentials if name not in exempt_names]
 
 
 def get_current(connection: Connection, credentials: Mapping[str, object]) -> Destination:
-    """Return the destination that the connection's configuration points to. Loads its runner."""
+    """Return everything in the connection's current configuration that decides which server receives its secrets."""
     provider = registry.get_provider(connection.provider)
     runner = connection.runner
     issuer_id = None
-    if runner and runner.enrolled_at is None:  # the token's issuer matters only until the runner enrols
+    # Until a runner enrols, its machine is identified only by the user who issued the enrolment token.
+    if runner and runner.enrolled_at is None:
         issuer_id = runner.token_issued_by_id
     return Destination(
         url=_resolve_url(provider, connection.base_url, connection.settings),
@@ -100,9 +105,10 @@ def get_bound(connection: Connection) -> Destination:
 
 
 def list_differences(connection: Connection, credentials: Mapping[str, object]) -> list[Difference]:
-    """Return how the current destination differs from the one that the secrets were entered for.
+    """Return how the current destination differs from the one that the secrets were entered for (the bound one).
 
-    Any difference means that the secrets must be withheld. The list is empty if the connection has no secrets.
+    The destination is everything that decides which server receives the secrets. After any change to it, they must not
+    be sent. The list is empty if the connection has no secrets.
     """
     if not list_secret_names(connection, credentials):
         return []
@@ -115,7 +121,7 @@ def list_differences(connection: Connection, credentials: Mapping[str, object]) 
         differences.append(Difference("URL", current.url or "default", bound.url or "default"))
     if bound.runner_id != current.runner_id:
         differences.append(Difference("Runner", str(connection.runner or "none")))
-    elif connection.runner and bound.enrolled_at != current.enrolled_at:
+    elif connection.runner and bound.enrolled_at != current.enrolled_at:  # enrolled since, perhaps on another machine
         host = f"{connection.runner.hostname} (enrolled as “{connection.runner}”)"
         differences.append(Difference("Runner host", host, is_enrolment=True))
 
@@ -125,6 +131,7 @@ def list_differences(connection: Connection, credentials: Mapping[str, object]) 
         if value != previous_value:
             differences.append(Difference(field.label, str(value or "not set"), str(previous_value or "not set")))
 
+    # Some credentials, such as a CA certificate, also select the server. They are compared by hash.
     if bound.fingerprints is None:  # none were recorded, so there is nothing to compare
         return differences
     fingerprints = _fingerprint_credentials(provider, credentials)
@@ -140,11 +147,11 @@ def join_labels(differences: Sequence[Difference]) -> str:
 
 
 def _resolve_url(provider: Provider, base_url: str, settings: Mapping[str, Any]) -> str:
-    """Return the URL in a form that ignores only the case of the host, a default port and a trailing slash."""
-    url = base_url or provider.address_of(ConnectionConfig("", settings, {}))
+    """Return the effective URL, normalised for comparison: lowercase host, no default port and no trailing slash."""
+    url = base_url or provider.address_of(ConnectionConfig(base_url="", settings=settings, credentials={}))
     try:
         parts = urlsplit(url.rstrip("/"))
-    except ValueError:  # a setting in the default URL can contain anything
+    except ValueError:  # settings are substituted into the provider's default URL, and can make it invalid
         return url
     default_port = DEFAULT_PORT_SUFFIXES.get(parts.scheme, "")
     netloc = parts.netloc.lower().removesuffix(default_port)

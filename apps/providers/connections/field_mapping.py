@@ -41,10 +41,10 @@ def find_last_delivery(connection: Connection) -> Receipt | None:
 def preview(
     connection: Connection, *, by: Actor, settings: Mapping[str, object] | None = None, sample: bytes | None = None
 ) -> MappingPreview:
-    """Apply `settings` to `sample`. They default to the saved settings and the last delivery.
+    """Preview the alerts that the field mapping in `settings` extracts from the webhook body `sample`.
 
-    Only administrators may preview, because a delivery can contain anything. Raises ForbiddenError, InvalidInputError
-    or ApplicationError.
+    They default to the saved settings and the last delivery. Only administrators may preview, because a delivery can
+    contain sensitive data. Raises ForbiddenError, InvalidInputError or ApplicationError.
     """
     permissions.may_connect(by).raise_if_denied()
     mapper = require_field_mapping(connection)
@@ -59,7 +59,7 @@ def preview(
         sample = bytes(receipt.body)
     scheme = webhooks.get_scheme_or_fallback(connection.provider)
     try:
-        payload = webhooks.parse_payload(scheme, {}, sample)
+        payload = webhooks.parse_payload(scheme, headers={}, body=sample)
     except webhooks.InvalidPayloadError as error:
         raise InvalidInputError(str(error), field="sample") from None
     return MappingPreview(mapper.map_payload(payload, settings), mapper.list_fields(payload))

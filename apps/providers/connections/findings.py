@@ -28,8 +28,9 @@ StoredFindings = Sequence[StoredFinding]
 def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[StoredFinding]:
     """Return the findings as JSON.
 
-    A check that fails early learns neither the account's names nor the expiry time. Its first error keeps those of the
-    previous check, so that an outage does not change which connections count as production, or hide an expiry.
+    A check that fails early learns neither the provider account's identifiers ("names") nor the credentials' expiry.
+    Both are then copied from `previous` onto the first error, so that an outage does not change which connections count
+    as production, or hide an expiry.
     """
     stored = [_serialize_finding(finding) for finding in findings]
     first_error = next((finding for finding in stored if finding["level"] == "error"), None)

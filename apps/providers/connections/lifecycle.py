@@ -65,13 +65,13 @@ def connect(
         runner=selected_runner,
         credentials_expire_on=credentials_expire_on,
         base_url=_validate_base_url(adapter, entered.base_url, has_runner=has_runner),
-        settings=validate.clean_settings(adapter, entered.settings, {}, has_runner=has_runner),
+        settings=validate.clean_settings(adapter, entered.settings, current={}, has_runner=has_runner),
     )
 
     clean_credentials = validate.clean_fields(
         adapter.credentials, entered.credentials, "credentials", has_runner=has_runner
     )
-    needs_release = _validate_identity(adapter, connection, clean_credentials)
+    exposes_portal_identity = _validate_identity(adapter, connection, clean_credentials)
     connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
     connection.credentials_destination = destinations.get_current(connection, clean_credentials).as_json()
     _save(connection, force_insert=True)
@@ -85,7 +85,7 @@ def connect(
         base_url=connection.base_url,
         runner=selected_runner.name if selected_runner else "",
     )
-    if needs_release:  # the credentials are unusable until a second user approves their destination
+    if exposes_portal_identity:  # a second user must approve sending the portal's own cloud tokens to this server
         credential_release.withhold(connection, clean_credentials, by=by)
     return connection
 
@@ -111,8 +111,8 @@ def replace_credentials(
 ) -> Connection:
     """Encrypt and store new credentials, and clear the findings of the last check.
 
-    `retained_names` lists existing credentials to keep. While they are withheld, the secrets must be replaced
-    together. Raises ForbiddenError or InvalidInputError (naming the field).
+    `retained_names` lists existing credentials to keep. If the connection has since moved to another server, its old
+    secrets cannot be kept alongside new ones. Raises ForbiddenError or InvalidInputError (naming the field).
     """
     with track_change(connection):
         return _store_credentials(connection, by, credentials, retained_names)
@@ -132,8 +132,8 @@ def update(
     """Update the given fields. `runner` is an ID, or "" to connect directly.
 
     Changing the URL, settings or runner clears the findings and bumps the version, so approved plans need a new
-    approval. A new destination withholds the stored secrets, unless `credentials` replaces them all.
-    Raises ForbiddenError, InvalidInputError or ApplicationError.
+    approval. If the destination (the server that receives the secrets) changes without new `credentials`, the stored
+    ones are withheld until a second user approves. Raises ForbiddenError, InvalidInputError or ApplicationError.
     """
     with track_change(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
@@ -142,8 +142,8 @@ def update(
         old_url = connection.base_url
         old_settings = connection.settings
         old_destination = destinations.get_current(connection, credentials={})
-        # A destination stored by the database trigger includes every setting. Rewrite it with only the relevant
-        # ones, so that it does not retain settings that are now removed.
+        # A database trigger may have stored the destination with a copy of every setting. Reading and rewriting it
+        # keeps only those that select the server, so that other settings removed below do not linger there.
         connection.credentials_destination = destinations.get_bound(connection).as_json()
 
         new_name = connection.name if name is None else validate.clean_name(name)
@@ -153,7 +153,7 @@ def update(
             connection.runner = validate.clean_runner(adapter, connection.organisation_id, runner)
             allowlist.authorise_assignments(connection, by=by)
         has_runner = connection.runner_id is not None
-        if base_url is not None or runner_changed:
+        if base_url is not None or runner_changed:  # which URLs are valid depends on whether there is a runner
             new_url = connection.base_url if base_url is None else base_url
             connection.base_url = _validate_base_url(adapter, new_url, has_runner=has_runner)
         if settings is not None:
@@ -171,7 +171,7 @@ def update(
 
         is_retargeted = runner_changed or config_changed
         if is_retargeted and credentials is None:
-            _validate_stored_identity(adapter, connection)
+            _validate_stored_identity(adapter, connection)  # rejects a service account shared between organisations
         if changes:
             _save_change(connection, by, " and ".join(changes), is_retargeted=is_retargeted)
         if credentials is not None:
@@ -252,7 +252,7 @@ def _import_credentials(
     adapter: Provider, connection: Connection, credentials: Mapping[str, object]
 ) -> ConnectionConfig:
     """Expand a pasted configuration file into credentials. Raises InvalidInputError if it names another server."""
-    entered = import_config_file(adapter, ConnectionConfig("", {}, credentials))
+    entered = import_config_file(adapter, ConnectionConfig(base_url="", settings={}, credentials=credentials))
     if entered.base_url and entered.base_url.rstrip("/") != connection.base_url:
         raise InvalidInputError(
             "The file is for a different server than this connection. Change the connection's URL first, or paste "
@@ -265,21 +265,25 @@ def _import_credentials(
 def _store_credentials(
     connection: Connection, by: Actor, credentials: Mapping[str, object], retained_names: Collection[str]
 ) -> Connection:
-    """Store the entered credentials together with the retained ones, and bind them to a destination."""
+    """Store the entered credentials, keeping the existing ones in `retained_names`.
+
+    Secrets are bound to the destination (URL, runner, CA certificate and so on) that they were entered for. Sending
+    them anywhere else needs a second user's approval.
+    """
     connection = Connection.objects.select_for_update().get(pk=connection.pk)
     permissions.may_connect(by).raise_if_denied()
     adapter = validate.require_provider(connection.provider)
     entered = _import_credentials(adapter, connection, credentials)
 
-    # A file replaces all credentials: a retained token would take precedence over its client certificate.
-    is_from_file = bool(entered.base_url)
+    # A pasted config file replaces all credentials, because a retained token would override its client certificate.
+    is_from_file = bool(entered.base_url)  # only a file supplies a URL here
     old_credentials = read_credentials(connection) if retained_names and not is_from_file else {}
     merged = {name: old_credentials[name] for name in retained_names if name in old_credentials}
     merged.update(entered.credentials)
     clean_credentials = validate.clean_fields(
         adapter.credentials, merged, "credentials", has_runner=bool(connection.runner_id)
     )
-    needs_release = _validate_identity(adapter, connection, clean_credentials)
+    exposes_portal_identity = _validate_identity(adapter, connection, clean_credentials)
 
     # Retained secrets stay bound to the destination that they were entered for.
     secret_names = destinations.list_secret_names(connection, clean_credentials)
@@ -287,7 +291,7 @@ def _store_credentials(
     old_destination = destinations.get_current(connection, old_credentials)
     new_destination = destinations.get_current(connection, clean_credentials)
     bound = destinations.get_bound(connection) if retained_secrets else new_destination
-    if bound.fingerprints is None:  # bound by the database trigger, which cannot compute them
+    if bound.fingerprints is None:  # a binding made by the database trigger lacks the hashes of CA certificates
         bound = replace(bound, fingerprints=old_destination.fingerprints)
     connection.credentials_destination = bound.as_json()
     has_new_secrets = retained_secrets != secret_names
@@ -301,11 +305,11 @@ def _store_credentials(
     connection.save()
     record_event(events.CREDENTIALS_REPLACED, connection, by=by, name=connection.name, version=connection.version)
 
-    if needs_release:
+    if exposes_portal_identity:  # the portal's own cloud tokens would go to an unapproved server
         credential_release.withhold(connection, clean_credentials, by=by)
     elif not retained_secrets:
         credential_release.withdraw_requests(connection, by=by, reason="the credentials were entered again")
-    elif new_destination != old_destination:
+    elif new_destination != old_destination:  # for example, a new CA certificate with a retained token
         credential_release.handle_move(connection, by=by)
     return connection
 
@@ -324,7 +328,7 @@ def _validate_identity(adapter: Provider, connection: Connection, credentials: M
 
 
 def _reject_retained_secrets(adapter: Provider, names: Sequence[str]) -> NoReturn:
-    """Refuse to mix new secrets with those of another destination, as either server could receive the other's."""
+    """Raise for stored secrets that were entered for another server, which must not be combined with new ones."""
     labels = ", ".join(field.label for field in adapter.credentials if field.name in names)
     raise InvalidInputError(
         f"These stored values were entered for another destination: {labels}. Enter them again too, or remove them. "
@@ -336,7 +340,8 @@ def _reject_retained_secrets(adapter: Provider, names: Sequence[str]) -> NoRetur
 
 def _validate_base_url(adapter: Provider, base_url: str, *, has_runner: bool) -> str:
     clean_url = validate.clean_base_url(base_url, adapter.address_schemes, has_runner=has_runner)
-    is_required = adapter.address_schemes and adapter.address_required and not adapter.default_base_url
+    accepts_url = bool(adapter.address_schemes)
+    is_required = accepts_url and adapter.address_required and not adapter.default_base_url
     if is_required and not clean_url:
         raise InvalidInputError("Enter a URL. This provider has no default.", field="base_url")
     return clean_url
