@@ -147,7 +147,7 @@ def _advance_cursor(organisation_id: UUID) -> bool:
     if cursor is None:
         return False
 
-    head = ChainHead.objects.get(organisation=organisation_id)
+    head = ChainHead.objects.get(organisation=organisation_id)  # `head.seq` is the number of the latest audit event
     if head.seq - cursor.seq > MAX_EVENTS_PER_PASS:  # too many to read, so recheck everything
         _request_rechecks(organisation_id, changed_ids=[], dependent=Environment.objects.all())
     else:
@@ -162,7 +162,10 @@ def _advance_cursor(organisation_id: UUID) -> bool:
 
 
 def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:
-    """Request rechecks of changed and dependent environments. If there are many, only the changed ones are urgent."""
+    """Request readiness rechecks of the environments that changed and of those affected indirectly (`dependent`).
+
+    Urgent requests overtake the backlog. All are urgent unless there are too many; then only the changed ones are.
+    """
     rechecks.create_missing_rows(changed_ids)
     is_changed = Q(environment__in=changed_ids)
     # A dependent environment whose first check has not started needs no request, since that check sees the change.
@@ -172,8 +175,9 @@ def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], depend
 
     is_bulk_change = affected.count() > MAX_URGENT_ENVIRONMENTS
     rechecks.mark_requested(affected, is_urgent=not is_bulk_change)
-    if is_bulk_change:  # the rows are locked by now, so a second statement cannot deadlock
-        rechecks.mark_requested(rows.filter(is_changed))
+    if is_bulk_change:
+        # The call above has already locked these rows, so updating them again cannot deadlock.
+        rechecks.mark_requested(rows.filter(is_changed), is_urgent=True)
 
 
 def _list_changed_environment_ids(events: Sequence[Event]) -> list[UUID]:
@@ -183,7 +187,10 @@ def _list_changed_environment_ids(events: Sequence[Event]) -> list[UUID]:
 
 
 def _filter_dependent_environments(events: Sequence[Event]) -> QuerySet[Environment]:
-    """Return the other environments that the events can affect. The caller restricts them to the organisation."""
+    """Return the environments that the events affect indirectly, such as through a connection, runner or service.
+
+    The caller restricts the result to the organisation.
+    """
     scoped_subject_kinds = {get_subject_kind(model) for model in SCOPED_MODELS}
     has_organisation_wide_event = any(event.subject_kind not in scoped_subject_kinds for event in events)
     if has_organisation_wide_event:
@@ -203,9 +210,9 @@ def _filter_dependent_environments(events: Sequence[Event]) -> QuerySet[Environm
 
 
 def _list_service_ids(events: Sequence[Event]) -> list[UUID]:
-    """Return the services in which the events affect every environment.
+    """Return the IDs of the services in which these events affect the rollback readiness of every environment.
 
-    That applies to service changes, releases marked as good or unfit, incidents, rollbacks and drills.
+    Such events are about a service, an incident, a rollback or a drill, or mark a deployment as known good or bad.
     """
     mark_events = [event for event in events if event.kind in MARK_KINDS]
     marked_deployments = Deployment.objects.filter(pk__in=_list_subject_ids(mark_events, Deployment))

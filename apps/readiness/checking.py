@@ -67,15 +67,16 @@ def check_now(environment: Environment, *, by: Actor) -> None:
 def run_check(environment: Environment, *, is_requested: bool = False) -> None:
     """Evaluate the environment and store the result. Reads from providers, so call it outside a transaction.
 
-    If the evaluation raises, the readiness becomes unknown and the error is re-raised.
+    `is_requested` means that a user asked for the check, so cached results are not reused. If the evaluation raises,
+    the readiness becomes unknown and the error is re-raised.
     """
     rechecks.create_missing_rows([environment.pk])
-    start = _read_start(environment)
+    start = _read_start(environment)  # a snapshot, used to detect changes made during the check
     try:
         environment = Environment.objects.select_related("organisation", "service", "live").get(pk=environment.pk)
         results = evaluation.evaluate(environment, is_requested=is_requested)
     except Exception:
-        _store(environment, [], start)
+        _store(environment, results=[], start=start)
         raise
     _store(environment, results, start)
 
@@ -105,32 +106,36 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
     """
     row = EnvironmentReadiness.objects.select_for_update(no_key=True).get(environment=environment)
     now = database_now()
+    # A `checked_at` in the future is not trusted as evidence of a newer check.
     if row.checked_at and start.started_at < row.checked_at <= now:
         return
 
-    is_first = row.checked_at is None
+    is_first_check = row.checked_at is None
     previous_results = parse_results(row.results)
-    stored_results = merge_results(previous_results, results, start.started_at)
+    dated_results = merge_results(previous_results, results, start.started_at)  # adds when each was first seen
     row.state = get_worst_state(results)
-    row.results = serialize_results(stored_results)
+    row.results = serialize_results(dated_results)
     row.checked_at = start.started_at
     row.inputs_hash = start.inputs_hash
     row.inputs_checked_at = now
 
-    was_requested_during_check = row.last_requested_at not in (None, start.last_requested_at)
-    if was_requested_during_check:  # that request stays pending
+    # The `*_requested_at` fields track pending recheck requests. This check satisfies those made before it started.
+    was_requested_during_check = row.last_requested_at is not None and row.last_requested_at != start.last_requested_at
+    if was_requested_during_check:
         row.first_requested_at = row.last_requested_at
     else:
         row.first_requested_at = None
         row.last_requested_at = None
-        next_delay = _get_next_delay(stored_results, now)
+        next_delay = _get_next_delay(dated_results, now)
         row.due_at = now + next_delay
+        # A successful evaluation gets the minimum delay only if it found a new problem. An urgent row then keeps its
+        # priority in the queue, so that the next check confirms the problem promptly.
         has_new_problem = bool(results) and next_delay <= MIN_RETRY_DELAY
-        row.is_urgent = row.is_urgent and has_new_problem  # stays urgent only to confirm the problem
+        row.is_urgent = row.is_urgent and has_new_problem
     row.save()
 
     if results:
-        check = StoredCheck(environment, start.started_at, parse_results(row.results), previous_results, is_first)
+        check = StoredCheck(environment, start.started_at, parse_results(row.results), previous_results, is_first_check)
         track_problems(check)
         record_state_change(check)
 

@@ -106,7 +106,10 @@ def parse(message_class: type[Message], body: bytes) -> Message:
 
 
 def _make_storable(node: object, depth: int) -> Any:
-    """Replace each character that Postgres cannot store, one for one so that output offsets stay valid."""
+    """Return the parsed JSON with the characters that Postgres cannot store replaced. Raises ValueError.
+
+    Strings keep their length, so that offsets into a job's output stay valid.
+    """
     is_non_finite = isinstance(node, float) and not math.isfinite(node)
     if depth > MAX_JSON_DEPTH or is_non_finite:
         raise ValueError("The value cannot be stored.")

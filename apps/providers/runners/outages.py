@@ -53,11 +53,12 @@ def track_outages() -> int:
 
 @transaction.atomic
 def _close_outage(runner_id: UUID) -> bool:
+    """Clear a reconnected runner's outage. Return False if another worker has it, or it no longer needs clearing."""
     runner = get_reconnected().select_for_update(no_key=True, skip_locked=True).filter(pk=runner_id).first()
     if runner is None:
         return False
     Runner.objects.filter(pk=runner_id).update(outage_noticed_at=None, outage_reported_at=None)
-    if runner.outage_reported_at:
+    if runner.outage_reported_at:  # the value before the update: log the recovery only if the outage was reported
         record_event(events.RUNNER_RECONNECTED, runner, by=SYSTEM, name=runner.name)
     return True
 
@@ -65,7 +66,8 @@ def _close_outage(runner_id: UUID) -> bool:
 def claim_outages(organisation_id: UUID) -> list[Runner]:
     """Mark the organisation's outages as reported and return their runners. Call it in a transaction.
 
-    Outages still in their grace period are included, so that runners that fail together cause one notification.
+    This includes outages that are still too recent to be reported on their own, so that runners that fail together
+    cause one notification.
     """
     unreported = _get_unreported().filter(organisation_id=organisation_id)
     runners = list(unreported.select_for_update(no_key=True).order_by("name", "pk"))

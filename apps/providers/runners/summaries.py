@@ -92,9 +92,9 @@ class JobSummary:
 
     @property
     def detail(self) -> str:
-        """Why the job waits, what is unknown about it, or the runner's message."""
+        """An explanation of the job's state for the user, or the runner's own message once there is a result."""
         job = self.job
-        if self.is_unresolved:
+        if self.is_unresolved:  # the job started, but the runner stopped reporting on it
             outlook = "It can no longer send a result." if job.runner.revoked_at else "A late result will appear here."
             return f"The outcome is unknown, and the job may still be running. The portal does not repeat it. {outlook}"
         if job.state == JobState.QUEUED and job.runner.get_state(self.now) != RunnerState.ONLINE:
@@ -119,9 +119,10 @@ class JobSummary:
         return [*streamed_lines, "[End of the output, from the job's result]", *result_lines[-MAX_RESULT_TAIL_LINES:]]
 
     def _classify(self) -> JobMark:
-        if self.is_unresolved:
+        """Return the job's display state and label."""
+        if self.is_unresolved:  # the job started, but the runner stopped reporting on it at some point
             return JobMark("unknown", "No response" if self.is_silent else "No result yet")
-        if self.is_open:
+        if self.is_open:  # not finished yet
             is_started = self.job.state == JobState.STARTED
             return JobMark("running", "Running") if is_started else JobMark("pending", "Waiting to start")
         status = self.result.get("status", "")

@@ -35,11 +35,14 @@ class Listener:
 
     @contextmanager
     def subscribe(self, row_id: UUID, callback: Callable[[], object]) -> Iterator[None]:
-        """Call `callback`, which must not block, whenever the row may have changed. Read it after subscribing."""
+        """Call `callback`, which must not block, whenever the database row may have changed.
+
+        Read the row only after subscribing, so that no change is missed.
+        """
         key = str(row_id)
         with self._lock:
             self._callbacks.setdefault(key, []).append(callback)
-            self._was_used = True
+            self._was_used = True  # keeps the listener thread alive through its next idle check
             if self._thread is None or not self._thread.is_alive():
                 self._thread = threading.Thread(target=self._run, name="runner-listener", daemon=True)
                 self._thread.start()
@@ -72,6 +75,7 @@ class Listener:
                 is_stopped = self._stop_if_idle()
 
     def _listen(self) -> None:
+        """Pass Postgres notifications to subscribers over a dedicated connection, until no subscribers remain."""
         with psycopg.connect(
             settings.DATABASE_URL,
             dbname=connection.settings_dict["NAME"],
@@ -87,12 +91,12 @@ class Listener:
                 listen_connection.execute("SELECT 1")  # raises if the connection has died
 
     def _stop_if_idle(self) -> bool:
-        """Give up the thread and return True if there has been no subscriber since the last call."""
+        """Return whether the listener thread should exit because it has had no subscriber since the last call."""
         with self._lock:
             is_idle = not self._callbacks and not self._was_used
             self._was_used = False
             if is_idle:
-                self._thread = None
+                self._thread = None  # the next subscriber starts a new thread
             return is_idle
 
 

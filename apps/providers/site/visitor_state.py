@@ -27,18 +27,19 @@ class Visit:
 
 
 def resolve_visit(world: World, slug: str, alias_index: int) -> Visit | None:
-    """Return what serves the alias of the organisation's project, or None for an unknown organisation."""
+    """Return the state of the simulated site at the organisation's domain number `alias_index`, or None if unknown."""
     organisation = _find_organisation(world, slug)
     if organisation is None:
         return None
     deployment = traffic.get_served_deployment(world, organisation.project, alias_index)
+    project = world.state("vercel")["projects"][organisation.project]
     return Visit(
         organisation,
         deployment["id"],
         deployment["version"],
         deployment["commit"],
         bool(deployment["broken"]),
-        bool(world.state("vercel")["projects"][organisation.project]["paused"]),
+        bool(project["paused"]),
     )
 
 
@@ -50,13 +51,14 @@ def _find_organisation(world: World, slug: str) -> Organisation | None:
 
 
 def can_open_link(world: World, current_visit: Visit, link: str) -> bool:
-    """Return True if a share link works. The result is deterministic for a given link and state."""
-    bucket = _get_link_bucket(link)
-    if current_visit.broken:
+    """Return whether a share link works on the simulated site. The same link and state always give the same result."""
+    bucket = _get_link_bucket(link)  # a stable number from 0 to 99
+    if current_visit.broken:  # the broken release fails a percentage of links, which depends on its feature flags
         has_flags_on = _has_release_flags_on(world, current_visit)
         failing_percent = FAILING_PERCENT_FLAGS_ON if has_flags_on else FAILING_PERCENT_FLAGS_OFF
         return bucket >= failing_percent
-    # A good release cannot verify pages that the broken release signed with its new key and cached.
+    # The broken release signs pages with a new key (key 2). After a rollback, those still in the cache cannot be
+    # verified, so their links fail.
     cache = world.state("upstash")["databases"][current_visit.organisation.slug]
     cached_page = cache.get(f"share:{link}")
     return bool(cached_page != "signed-with-key-2")

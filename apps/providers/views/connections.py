@@ -49,12 +49,13 @@ USAGE_SEARCH_FIELDS = ("environment__service__name", "environment__name", "role"
 def list_connections(request: Request) -> HttpResponse:
     """List the organisation's connections with the findings of their latest check."""
     permissions.may_see(request.person).raise_if_denied()
-    remarks = collect_remarks(request.organisation.pk)
+    warnings_by_connection = collect_remarks(request.organisation.pk)
     rows = []
     for connection in visible_connections(request).order_by("name"):
         provider = get_provider(connection)
+        # Credentials are withheld from use if the connection's destination has changed since they were entered.
         withheld_reason = credentials.get_withheld_reason(connection)
-        rows.append((connection, provider, remarks.get(connection.pk), withheld_reason))
+        rows.append((connection, provider, warnings_by_connection.get(connection.pk), withheld_reason))
     context = {"connections": rows, "may_connect": permissions.may_connect(request.person)}
     return render(request, "providers/list.html", context)
 
@@ -128,7 +129,10 @@ def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
 
 @require_POST
 def request_credential_release(request: Request, connection_id: str) -> HttpResponse:
-    """Ask a second user to release withheld credentials, or release them if no one else can approve."""
+    """Request approval to use credentials that were withheld because the connection's destination changed.
+
+    They are released immediately if there is no other user who could approve.
+    """
     permissions.may_connect(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]))
@@ -147,7 +151,7 @@ def edit_connection(request: Request, connection_id: str) -> HttpResponse:
     form = EditConnectionForm(connection, request.POST or None)
     updated_connection = form.change(connection, request.person) if form.is_valid() else None
     if updated_connection:
-        if updated_connection.checked_at is None:  # a change of target clears the last check
+        if updated_connection.checked_at is None:  # pointing the connection elsewhere clears its last check
             lifecycle.check(updated_connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
@@ -172,6 +176,8 @@ def build_detail_context(
     uses = filter_visible_to(connection.uses.select_related("environment__service"), request.person)
     uses = uses.order_by("role", "environment__service__name", "environment__name", "pk")
     recent_rejections = rejections.get_visible_rejections(request.person).filter(connection=connection)
+    # If the destination differs from the one that the credentials were entered for, they are withheld from use until
+    # their release is approved.
     differences = destinations.list_differences(connection, credentials.read_credentials_or_empty(connection))
     return {
         "connection": connection,
@@ -182,7 +188,7 @@ def build_detail_context(
         "uses": search_queryset(
             request, uses, search_fields=USAGE_SEARCH_FIELDS, singular="environment", plural="environments"
         ),
-        "remarks": collect_remarks(connection.organisation_id).get(connection.pk, []),
+        "remarks": collect_remarks(connection.organisation_id).get(connection.pk, []),  # shared account warnings
         "hook_url": webhooks.get_webhook_url(connection),
         "has_field_mapping": field_mapping.has_field_mapping(connection),
         "rejections": recent_rejections[: rejections.MAX_RECENT_REJECTIONS],
@@ -190,8 +196,8 @@ def build_detail_context(
         "form": form,
         "check_forms": build_check_forms(get_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
-        "may_check": permissions.may_check(request.person, connection),
-        "may_run_checks": permissions.may_ask(request.person, connection),
+        "may_check": permissions.may_check(request.person, connection),  # test the connection itself
+        "may_run_checks": permissions.may_ask(request.person, connection),  # query data through it
     }
 
 

@@ -62,7 +62,11 @@ class FieldMappingForm(EditConnectionForm):
 
 @require_http_methods(["GET", "POST"])
 def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
-    """Save the field mapping if Save was selected, otherwise preview it on the sample or the last delivery."""
+    """Edit how a webhook's payload fields map to alerts.
+
+    The Save button saves the mapping. Any other request previews it, using the sample payload entered in the form or
+    else the last webhook delivery.
+    """
     permissions.may_connect(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     field_mapping.require_field_mapping(connection)
@@ -78,7 +82,7 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
             messages.success(request, "Field mapping saved. It applies to new deliveries.")
             return redirect("providers:connection", connection.pk)
     elif last_delivery or form.is_bound:
-        if not form.is_bound:  # bind the saved mapping, so that an unreadable delivery is reported on the form
+        if not form.is_bound:  # on GET, submit the saved mapping, since only a bound form can show preview errors
             form = FieldMappingForm(connection, form.initial)
         preview = form.preview(request.person) if form.is_valid() else None
 

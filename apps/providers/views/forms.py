@@ -76,7 +76,7 @@ class ReplaceCredentialsForm(CredentialsForm):
 
     def clean(self) -> None:
         """Reject a submission that would change nothing."""
-        if self.errors or not self.stored_names:
+        if self.errors or not self.stored_names:  # `stored_names` are the credentials that the connection already has
             return
         has_removals = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored_names)
         new_credentials = self.get_entered_values("credentials", self.provider.credentials)
@@ -104,7 +104,7 @@ class ConnectionForm(CredentialsForm):
     def __init__(self, provider: Provider, *args: Any, runners: Sequence[Runner] = (), **kwargs: Any) -> None:
         super().__init__(provider, *args, **kwargs)
         self.runners = runners
-        # A pasted configuration file may supply these settings, so `connect` reports any that are missing.
+        # Settings that a pasted configuration file can supply are optional here, and are validated on saving instead.
         file_settings = provider.config_file_settings if isinstance(provider, SupportsConfigFile) else ()
         for field_spec in provider.settings:
             field = build_connection_field(field_spec)
@@ -112,7 +112,7 @@ class ConnectionForm(CredentialsForm):
                 field.required = False
             self.fields[f"settings_{field_spec.name}"] = field
 
-        if provider.address_schemes:
+        if provider.address_schemes:  # the provider accepts a custom URL
             self.fields["base_url"] = forms.CharField(
                 label="Base URL",
                 required=provider.address_required and not provider.default_base_url,
@@ -161,7 +161,7 @@ class EditConnectionForm(ConnectionForm):
         initial |= {"name": connection.name, "base_url": connection.base_url, "runner": connection.runner_id}
         runners = list_selectable_runners(connection.organisation_id, connection.runner_id)
         super().__init__(provider, data, initial=initial, runners=runners)
-        for field_spec in provider.credentials:
+        for field_spec in provider.credentials:  # credentials are changed with ReplaceCredentialsForm instead
             del self.fields[f"credentials_{field_spec.name}"]
         if provider.credentials:
             self.fields["expires_on"] = forms.DateField(
@@ -223,7 +223,7 @@ def build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.
     attributes = {"placeholder": field_spec.placeholder, "autocomplete": "off", "spellcheck": "false"}
     field_kwargs: dict[str, Any] = {
         "label": field_spec.label,
-        # A local-only field is not needed with a runner, so it is validated when the connection is saved.
+        # A `local_only` field is required only if the connection has no runner, which is checked on saving.
         "required": field_spec.required and not field_spec.local_only,
         "help_text": render_field_help(field_spec),
     }

@@ -42,7 +42,10 @@ class Requirement:
     position: int | None
 
     def find_blocked(self, requester_ids: Collection[UUID], voter_ids: Collection[UUID] | None = None) -> set[UUID]:
-        """Return the requesters who could not get these approvals, optionally counting only `voter_ids`."""
+        """Return the requesters whose proposal would leave too few people to give these approvals.
+
+        If `voter_ids` is given, only those people count as approvers.
+        """
         eligible_ids = []
         for slot_ids in self.eligible_ids:  # one list of people per required vote
             counted_ids = [person_id for person_id in slot_ids if voter_ids is None or person_id in voter_ids]
@@ -59,9 +62,9 @@ class Requirement:
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Check that the default rollback could be proposed and approved. Yield its worst problem, or a ready result.
 
-    A proposal is refused if its requester cannot get the approvals, so at least one proposer must be able to.
+    People cannot approve their own proposal, so at least one possible proposer must leave enough other approvers.
     """
-    if context.definition is None:
+    if context.definition is None:  # the environment has no default playbook
         return
     proposer_ids = _get_proposer_ids(context)
     if not proposer_ids:
@@ -72,11 +75,14 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         )
         return
 
+    # Approvals can be required both to start the rollback and for individual steps.
     start_policy = _get_start_policy(context)
     step_requirements = [
         _load_requirement(context, terms, position) for position, terms in _get_step_terms(context).items()
     ]
-    requirements = [*step_requirements, _load_requirement(context, start_policy.as_plan())]
+    start_requirement = _load_requirement(context, start_policy.as_plan())
+    requirements = [*step_requirements, start_requirement]
+    # Each check returns a problem or None. The most serious comes first.
     yield (
         _check_eligibility(context, requirements, proposer_ids)
         or _check_sign_in(context, requirements, proposer_ids)
@@ -102,8 +108,8 @@ def _predict_start_policy(context: CheckContext, incident: Incident) -> PolicyDe
     assert context.definition is not None
     assert context.revision is not None
     inputs = context.plan.inputs if context.plan else {}
-    source = context.environment.rollback_source(context.target)
-    reverted = get_reverted_changes(source, context.target)
+    deployment_to_roll_back = context.environment.rollback_source(context.target)
+    reverted = get_reverted_changes(deployment_to_roll_back, context.target)
     return approval_rules.predict_start_policy(incident, context.definition, context.revision.number, inputs, reverted)
 
 
@@ -118,11 +124,11 @@ def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
 
 
 def _load_requirement(context: CheckContext, terms: ApprovalTerms, position: int | None = None) -> Requirement:
-    """Look up who could give the approvals for the step at `position` or, without one, for the start."""
-    permission = terms["right"]
+    """Look up who could approve the rollback step at `position`, or the rollback's start if `position` is None."""
+    permission = terms["right"]  # legacy key for the permission that approvers need
     request = approval_rules.build_unsaved_request(context.environment, context.requester, permission)
     request.incident = context.incident
-    slot_roles = expand_slots(terms)
+    slot_roles = expand_slots(terms)  # for each required vote, the roles that may cast it
     eligible_ids = satisfiability.list_eligible_ids(request, slot_roles) if slot_roles else []
     return Requirement(request, slot_roles, eligible_ids, position)
 
@@ -130,7 +136,10 @@ def _load_requirement(context: CheckContext, terms: ApprovalTerms, position: int
 def _find_unmet(
     requirements: Sequence[Requirement], proposer_ids: set[UUID], voter_ids: Collection[UUID] | None = None
 ) -> Requirement | None:
-    """Return the first requirement that, together with the earlier ones, leaves no one who could propose."""
+    """Return the first approval requirement that cannot be met whoever proposes, or None if all can be met.
+
+    Each requirement rules out the proposers who would leave it too few approvers; at least one must remain at the end.
+    """
     remaining_ids = proposer_ids
     for requirement in requirements:
         blocked_ids = requirement.find_blocked(remaining_ids, voter_ids)
@@ -148,8 +157,8 @@ def _check_eligibility(
     if unmet is None:
         return None
     organisation = context.environment.organisation
-    is_start_approval = unmet.position is None
-    if organisation.break_glass_allowed and is_start_approval:
+    is_start_approval = unmet.position is None  # otherwise it is the approval of the step at that position
+    if organisation.break_glass_allowed and is_start_approval:  # the emergency override covers only the start
         state = ReadinessState.AT_RISK
         summary = "A rollback could start only with break-glass."
     else:
@@ -168,19 +177,18 @@ def _check_eligibility(
 def _check_sign_in(
     context: CheckContext, requirements: Sequence[Requirement], proposer_ids: set[UUID]
 ) -> CheckResult | None:
-    """Return a problem if the rollback depends on invited users who never joined, whom the planner still counts."""
-    voter_ids = _get_ids_with_access(context, rest_api.APPROVE)
+    """Return a problem if proposing and approving the rollback needs users who were invited but cannot sign in yet."""
+    joined_voter_ids = _get_ids_with_access(context, rest_api.APPROVE)
     joined_proposer_ids = proposer_ids & _get_ids_with_access(context, rest_api.WRITE)
-    if _find_unmet(requirements, joined_proposer_ids, voter_ids) is None:
+    if _find_unmet(requirements, joined_proposer_ids, joined_voter_ids) is None:
         return None
 
-    eligible_ids: set[UUID] = set()
+    eligible_voter_ids: set[UUID] = set()
     for requirement in requirements:
-        for slot_ids in requirement.eligible_ids:
-            eligible_ids.update(slot_ids)
-    absent_approver_ids = eligible_ids - voter_ids
-    absent_proposer_ids = proposer_ids - joined_proposer_ids
-    absent_ids = absent_approver_ids | absent_proposer_ids
+        for candidate_ids in requirement.eligible_ids:  # one list of people per required vote
+            eligible_voter_ids.update(candidate_ids)
+    absent_ids = eligible_voter_ids - joined_voter_ids
+    absent_ids.update(proposer_ids - joined_proposer_ids)
     message = f"Too few users can sign in to propose and approve it. Not joined yet: {_format_names(absent_ids)}."
     fix = Fix("Send their invitations again, or give the role to someone else.", reverse("accounts:people"))
     return CheckResult(
@@ -204,7 +212,10 @@ def _get_ids_with_access(context: CheckContext, scope: str) -> set[UUID]:
 def _check_other_severities(
     context: CheckContext, start_policy: PolicyDecision, proposer_ids: set[UUID]
 ) -> CheckResult | None:
-    """Return a problem if no one could approve at another severity, for which rules can require other approvers."""
+    """Return a problem if no one could approve a rollback at some other incident severity.
+
+    Approval rules can require different approvers for each severity. Each distinct requirement is checked once.
+    """
     checked_approvers = [start_policy.required_approvers]
     for severity in SEVERITIES:
         if severity == context.incident.severity:
@@ -228,7 +239,7 @@ def _check_other_severities(
 def _check_notifications(context: CheckContext, requirements: Sequence[Requirement]) -> CheckResult | None:
     """Return a problem if required approvers could not be notified, otherwise None."""
     for requirement in requirements:
-        if not requirement.slot_roles:
+        if not requirement.slot_roles:  # no approvals are required
             continue
         warning = find_unreachable_approvers(requirement.approval_request, requirement.slot_roles)
         if warning:
