@@ -88,9 +88,11 @@ class CheckContext:
         return process_each([self.environment], self._plan_rollback)
 
     def _plan_rollback(self, environment: Environment) -> PlanPreview | None:
+        """Preview the default rollback, or return None without a playbook or a target."""
         target = environment.live if self.keeps_release else self.target
         if self.revision is None or target is None:
             return None
+        # Planning a step that uses the target would download it, so leave those out if it is not on the server.
         return preview_plan(
             self.incident, self.revision, target, requester=self.requester, plans_target=not self.needs_download
         )
@@ -107,9 +109,10 @@ class CheckContext:
 
 
 def build_context(environment: Environment, *, is_requested: bool = False) -> CheckContext:
-    """Poll the host and the registries, then select the playbook and the target as a proposal does.
+    """Return the input of the readiness checks: the playbook and the target that a rollback would use now.
 
-    Call it outside a transaction.
+    Polls the host and the registries, so call it outside a transaction. `is_requested` means that a user asked for the
+    check, so cached image results are not used.
     """
     host_report = fetch_host_report(environment, within_seconds=HOST_TIMEOUT_SECONDS, refresh=True)
     if host_report:

@@ -51,7 +51,8 @@ class Readiness:
         if self.unknown_reason:
             return []
         problems = [check for check in self.checks if check.state != ReadinessState.READY]
-        return sorted(problems, key=lambda check: ReadinessState.values.index(check.state))
+        states_worst_first = ReadinessState.values
+        return sorted(problems, key=lambda check: states_worst_first.index(check.state))
 
 
 def get_readiness(environment: Environment, internal_visibility: Visibility) -> Readiness:
@@ -86,6 +87,7 @@ def _build_unknown(reason: UnknownReason) -> Readiness:
 
 
 def _build_readiness(row: EnvironmentReadiness, now: datetime) -> Readiness:
+    """Convert a stored result. If it is missing or out of date, it and all its checks are reported as unknown."""
     checks = tuple(entry.result for entry in parse_results(row.results))
     readiness = Readiness(
         state=ReadinessState(row.state),
@@ -111,6 +113,8 @@ def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownRea
         return UnknownReason.NOT_CHECKED
     if not row.results:
         return UnknownReason.CHECK_FAILED
+    # Workers regularly look for changes to the check's inputs, and record that in `inputs_checked_at`.
+    # `first_requested_at` is set while a recheck is pending.
     if not is_recent(row.inputs_checked_at, now, MAX_UNMONITORED_TIME):
         return UnknownReason.RECHECK_OVERDUE if row.first_requested_at else UnknownReason.NOT_MONITORED
     max_delay = MAX_RECHECK_DELAY if row.is_urgent else MAX_BULK_RECHECK_DELAY

@@ -47,13 +47,13 @@ def evaluate_gate(
 ) -> GateResult:
     """Return whether `version` may be deployed, with every blocking reason. `commit` is empty if unknown.
 
-    `version` is any name that `names.parse_name` accepts. The result describes no environment outside `visibility`.
+    `version` is a version, a commit or an image name. The result describes no environment outside `visibility`.
     It has the details of readiness checks only within `internal_visibility`, which defaults to `visibility`.
     """
     version = version.strip()
     commit = commit.strip()
-    resolution = identity.resolve_for(environment, parse_name(version, commit))
-    identification = identify(resolution, service, visibility)
+    resolution = identity.resolve_for(environment, parse_name(version, commit))  # the deployments that it may mean
+    identification = identify(resolution, service, visibility)  # whether that identifies a known release
     if environment.archived_at:
         return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
 
@@ -61,6 +61,7 @@ def evaluate_gate(
     for check in CHECKS:
         reasons += check(service, environment, version, commit)
     reasons += _list_verdict_reasons(environment, resolution, visibility)
+    # The environment may require a release to be verified in another environment first.
     requirement = promotion.check_requirement(environment, resolution, visibility)
     if requirement and requirement.reason:
         reasons.append(requirement.reason)
@@ -68,18 +69,18 @@ def evaluate_gate(
     warnings = [identification.warning] if identification.warning else []
     warnings += promotion.list_failure_warnings(resolution, requirement, visibility)
 
-    rollback = assess_release(environment, resolution, internal_visibility or visibility)
-    reasons += rollback.reasons
-    warnings += rollback.warnings
+    readiness = assess_release(environment, resolution, internal_visibility or visibility)  # can it be rolled back?
+    reasons += readiness.reasons
+    warnings += readiness.warnings
     passes = not reasons
-    return GateResult(passes, tuple(reasons), tuple(warnings), identification, requirement, rollback)
+    return GateResult(passes, tuple(reasons), tuple(warnings), identification, requirement, readiness)
 
 
 def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block while a deployment freeze applies to the environment."""
     active_freezes = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
     reasons = [_describe_freeze(freeze) for freeze in active_freezes.select_related("service", "environment__service")]
-    for block in find_release_blocks(environment):
+    for block in find_release_blocks(environment):  # freezes of other environments that a release here also reaches
         reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
     return reasons
 
@@ -98,8 +99,8 @@ def check_redeployment_approved(service: Service, environment: Environment, vers
 def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block an abbreviated commit hash that matches several releases."""
     # Without a commit, the version itself may be a commit hash.
-    prefix = parse_name(version, commit).commit_hash or get_commit_hash("", version)
-    candidates = resolving.list_commit_candidates(service.pk, prefix)
+    prefix = parse_name(version, commit).commit_hash or get_commit_hash(version="", commit=version)
+    candidates = resolving.list_commit_candidates(service.pk, prefix)  # empty unless the prefix is ambiguous
     if not candidates:
         return []
     return [f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash."]
@@ -108,6 +109,7 @@ def check_commit_unambiguous(service: Service, environment: Environment, version
 def _list_verdict_reasons(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
     """Block a release that was rolled back or marked as known bad, in any environment of the service."""
     name = resolution.name
+    # A verdict is a rollback or a known-bad mark. It is redacted if the viewer cannot see its environment.
     verdicts = [verdict.redact(visibility) for verdict in identity.find_verdicts(environment, resolution)]
     verdicts.sort(key=lambda verdict: verdict.is_redacted)  # visible ones first, as the first is described
 
@@ -135,16 +137,17 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
     if names_exact_image:
         return advice
+    # A build rollback went to another image of the same code, so that code has at least two images.
     may_mean_several_images = len(digests) > 1 or any(identity.is_build_rollback(verdict) for verdict in verdicts)
     if may_mean_several_images:
         return f"{advice} {name} may mean more than one image. Pass the image digest to say which one you deploy."
-    if not name.commit and not resolution.matches:
+    if not name.commit and not resolution.matches:  # a label that may have moved to other code
         return f"{advice} If {name} now stands for other code, pass the commit to the deploy gate."
     return advice
 
 
 def _describe_verdicts(name: ReleaseName, verdicts: Sequence[Verdict], environment: Environment) -> str:
-    """Describe the first verdict, and name the other environments that reached the same one."""
+    """Say that the release was rolled back or marked bad (the first verdict), and in which other environments too."""
     first = verdicts[0]
     visible_environments = {verdict.environment.name for verdict in verdicts if not verdict.is_redacted}
     other_environments = sorted(visible_environments - {first.environment.name})
@@ -155,7 +158,10 @@ def _describe_verdicts(name: ReleaseName, verdicts: Sequence[Verdict], environme
 
 
 def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
-    """Return the start of a sentence that relates the requested name to the release that the verdict is about."""
+    """Return the subject of a sentence such as "… was rolled back", relating the requested name to that release.
+
+    A redacted verdict is from an environment that the viewer cannot see, so its version is not named.
+    """
     deployment = verdict.deployment
     is_other_image = name.digest and not name.has_digest(resolving.get_digest(deployment))
     if is_other_image:
@@ -205,7 +211,7 @@ def check_forward_fix_in_progress(service: Service, environment: Environment, ve
     for run in runs:
         if run.target and identity.is_release(run.target, version, commit):
             continue  # this release is the run's own fix
-        if run.approved_at is None:
+        if run.approved_at is None:  # an active run is always approved; this narrows the type
             return []
         return [
             f"{run.reference} has been deploying a fix to {environment} since {run.approved_at:%Y-%m-%d %H:%M} "

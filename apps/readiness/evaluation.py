@@ -50,6 +50,7 @@ def evaluate(environment: Environment, *, is_requested: bool = False) -> list[Ch
     if context.has_planning_failed:
         context.earlier_results.append(_build_error_result(CheckName.PLAYBOOK, environment))
 
+    # Report each result under its underlying cause, such as a failing runner, and each cause only once per check.
     results = _merge_duplicates(_apply_root_cause(result, context) for result in context.earlier_results)
     display_order = list(CheckName)
     return sorted(results, key=lambda result: display_order.index(result.name))

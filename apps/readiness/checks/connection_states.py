@@ -57,7 +57,8 @@ class ConnectionState:
     def _list_errors(self) -> list[Finding]:
         """Return the errors, ignoring a missing write permission if the playbook only reads the connection."""
         errors = [finding for finding in self.findings if finding.level == "error"]
-        if self.is_changed:
+        playbook_writes = self.is_changed
+        if playbook_writes:
             return errors
         return [error for error in errors if error.may_write is not False]
 
@@ -106,7 +107,10 @@ def _list_read_roles(context: CheckContext) -> set[str]:
 
 
 def _build_state(context: CheckContext, connection: Connection, *, is_changed: bool, is_host: bool) -> ConnectionState:
-    """Return the connection's state, running its check if that is possible and no recent result exists."""
+    """Return the connection's state, running its check if that is possible and no recent result exists.
+
+    `is_changed` means that the playbook writes through the connection, and `is_host` that it is the hosting connection.
+    """
     provider = registry.get_provider(connection.provider)
     try:
         config = credentials.load_config(connection)
@@ -115,13 +119,13 @@ def _build_state(context: CheckContext, connection: Connection, *, is_changed: b
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         return ConnectionState(connection, provider, is_changed, [Finding("error", str(error), UNDECRYPTABLE_CODE)])
     if not _is_runner_usable(context, connection) or not provider.may_check_unattended(config):
-        return ConnectionState(connection, provider, is_changed)
+        return ConnectionState(connection, provider, is_changed)  # no findings means untested
 
     oldest_usable_time = _get_oldest_usable_time(context, connection, is_host)
     connection = checking.ensure_checked(connection, since=oldest_usable_time)
     findings = parse_findings(connection.findings)
     host_report = context.host_report if is_host else None
-    if connection.checked_at is None:
+    if connection.checked_at is None:  # an edit has discarded the result
         message = "The connection was changed during its check."
         findings = [Finding("error", message, "changed", category=ErrorCategory.NO_RESPONSE)]
     elif host_report and host_report.problem:

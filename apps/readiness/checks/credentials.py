@@ -34,7 +34,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if problems:
         yield from problems
         return
-    # A runner target is used with the runner's own access, which the runner check covers.
+    # Where a runner does the work with its own access, there are no credentials here; the runner check covers it.
     states_with_credentials = [state for state in states if not state.has_runner_target]
     if message := _describe_passed(states_with_credentials):
         yield CheckResult(CheckName.CREDENTIALS, ReadinessState.READY, message)
@@ -93,6 +93,7 @@ def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
     connection = state.connection
     expires_at = _get_expiry(connection)
     if expires_at is None:
+        # Providers flag temporary credentials with a warning.
         warnings = [finding for finding in state.findings if finding.level == "warning"]
         is_temporary = any(warning.category == ErrorCategory.CREDENTIALS for warning in warnings)
         if not is_temporary:
@@ -116,7 +117,7 @@ def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
 
 
 def _get_expiry(connection: Connection) -> datetime | None:
-    """Return the earlier of the provider's time and the start of the day that a user entered."""
+    """Return when the credentials expire: the earlier of the provider's time and the date that a user entered."""
     entered_date = connection.credentials_expire_on
     entered_time = datetime.combine(entered_date, time.min, UTC) if entered_date else None
     reported_time = get_expiry(connection.findings)
@@ -135,6 +136,7 @@ def _describe_passed(states: Sequence[ConnectionState]) -> str:
     if not tested:
         return ""
     sentences = [f"{_join_names(tested)} passed the connection check."]
+    # `is_changed` means that the playbook writes through the connection.
     unproven = [state for state in tested if state.is_changed and not _has_write_permission(state)]
     if unproven:
         sentences.append(f"Permission to write could not be tested for {_join_names(unproven)}; a drill proves it.")

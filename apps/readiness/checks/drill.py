@@ -44,7 +44,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         return
     environment = context.environment
     slug = context.definition.slug
-    proofs = _list_proofs(environment, slug)
+    proofs = _list_proofs(environment, slug)  # successful runs, each with the connection roles that it wrote through
     if failed_drill := _find_failed_drill(environment, slug, proofs):
         yield _report_failure(failed_drill, environment, slug)
         return
@@ -58,14 +58,15 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     fix = None
     if unproven_roles:
         sentences.append(f"Write access is unproven for {_format_roles(unproven_roles)}.")
-        could_drill_help = not environment.is_production or not proofs  # drills run only outside production
+        # Drills run only outside production, so for production one helps only if the playbook has never succeeded.
+        could_drill_help = not environment.is_production or not proofs
         if could_drill_help:
             fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]))
     yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
 
 
 def _list_proofs(environment: Environment, slug: str) -> list[Proof]:
-    """Return the latest success in the environment, then the latest elsewhere in the service if that is newer."""
+    """Return the playbook's latest successful run here, then its latest elsewhere in the service if that is newer."""
     successes = Rollback.objects.filter(
         service=environment.service_id, revision__playbook__slug=slug, state=RollbackState.SUCCEEDED
     )
@@ -83,7 +84,7 @@ def _list_proofs(environment: Environment, slug: str) -> list[Proof]:
 
 
 def _build_proof(success: Rollback, environment: Environment) -> Proof:
-    """Find the roles for which the run made a change through the environment's current connection and credentials.
+    """Return the connection roles for which a successful run proves that the current credentials can make changes.
 
     A step that was skipped, marked as done or had nothing to change sent no accepted request, and proves nothing.
     """
@@ -100,7 +101,7 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
         connection_id = str(connection.pk)
         if step["connection"]["id"] != connection_id:
             continue
-        # The run may have accepted another version of the connection than the planned one.
+        # An operator may have accepted replaced credentials, a newer connection version, during the run.
         used_version = success.accepted_versions.get(connection_id, step["connection"]["version"])
         if used_version == connection.version:
             roles.add(step["role"])
@@ -110,6 +111,7 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
 
 
 def _describe_proof(proof: Proof) -> str:
+    """Describe a successful run of the playbook and, if it ran elsewhere, what it shows about this environment."""
     noun = "drill" if hasattr(proof.run.incident, "drill") else "rollback"
     location = "here" if proof.is_local else "in another environment"
     revision = proof.run.revision
@@ -117,7 +119,7 @@ def _describe_proof(proof: Proof) -> str:
     sentence = f"A {noun} with this playbook{revision_note} last succeeded {location} on {proof.finished_at:%-d %b %Y}."
     if proof.is_local:
         return sentence
-    if proof.roles:
+    if proof.roles:  # the roles whose connection it used and that this environment shares
         shared = f"It made changes through the same connection as here for {_format_roles(proof.roles)}"
     else:
         shared = "It made no change through this environment's connections"
@@ -127,7 +129,7 @@ def _describe_proof(proof: Proof) -> str:
 def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Proof]) -> Drill | None:
     """Return the environment's or else the service's latest drill, if it failed and nothing has succeeded since.
 
-    A success in another environment does not clear a failure in this one.
+    `proofs` are the playbook's successful runs. A success in another environment does not clear a failure in this one.
     """
     drills = Drill.objects.filter(
         environment__service=environment.service_id,
@@ -141,7 +143,7 @@ def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Pro
 
 
 def _get_latest_if_failed(drills: QuerySet[Drill], proofs: Iterable[Proof]) -> Drill | None:
-    """Return the latest drill if it failed and no run has succeeded since."""
+    """Return the latest drill if it failed and none of the successful runs in `proofs` ended after it."""
     drill = drills.order_by("-ended_at").first()
     if drill is None or drill.outcome != Outcome.FAILED or drill.ended_at is None:
         return None

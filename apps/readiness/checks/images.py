@@ -26,7 +26,7 @@ INSTRUCTION_BY_RISK = {
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Report on the target's images, and on missing images of a newer candidate or of the live release."""
-    if context.keeps_release or context.host_report is None:
+    if context.keeps_release or context.host_report is None:  # no release is replaced, or no host lists images
         return
     targets = candidates.list_targets(context.environment, context.now)
     if skipped := _find_skipped_target(context, targets):
@@ -46,7 +46,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 def _find_skipped_target(context: CheckContext, targets: list[Target]) -> Target | None:
     """Return the newest deployment that would be the default target if none of its images were missing."""
-    for target in targets:
+    for target in targets:  # newest first, so stop at the actual default
         if target.deployment == context.target:
             break
         if target.is_eligible_if_available and target.availability.is_image_missing:
@@ -55,7 +55,10 @@ def _find_skipped_target(context: CheckContext, targets: list[Target]) -> Target
 
 
 def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult:
-    """Report a target skipped for a missing image, under the same cause as the target check uses for it."""
+    """Report a release that cannot be the target because an image is missing. It blocks rollbacks if no other can.
+
+    The cause keys are those of the target check, so that the problem is notified only once.
+    """
     message = f"{skipped.deployment} cannot be restored. {skipped.usable_reason}"
     fix = Fix(RESTORE_INSTRUCTION, context.service_url)
     environment_id = context.environment.pk
@@ -91,7 +94,7 @@ def _build_unknown_result(context: CheckContext, message: str, report: ImageRepo
         connection = connections.filter(pk=report.connection_id).first()
         if connection:
             return build_connection_result(CheckName.IMAGES, ReadinessState.UNKNOWN, message, connection)
-    if not report.registry:
+    if not report.registry:  # no registry could be derived from the image name
         cause = f"image_unchecked:{context.environment.pk}"
         fix = Fix("Check the image names at the hosting provider, and check again.", context.service_url)
         return CheckResult(CheckName.IMAGES, ReadinessState.UNKNOWN, message, cause, fix)

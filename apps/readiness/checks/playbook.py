@@ -55,7 +55,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if problems:
         yield from problems
     elif plan:
-        coverage_gap = _check_coverage(context, plan)
+        coverage_gap = _check_coverage(context, plan)  # set if part of the plan could not be checked
         message = f"“{definition.name}” can be planned."
         yield coverage_gap or CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, message)
 
@@ -69,7 +69,7 @@ def _build_missing_result(context: CheckContext) -> CheckResult:
 
 
 def _check_selection(context: CheckContext, definition: Definition) -> CheckResult | None:
-    """Report that the playbook is only a substitute for the one that the team intends to use."""
+    """Return a problem if `definition` was selected only because the team's intended playbook cannot run here."""
     environment = context.environment
     service_slugs = environment.service.known_slugs
     registered_slug = environment.live.playbook if environment.live else ""
@@ -80,10 +80,11 @@ def _check_selection(context: CheckContext, definition: Definition) -> CheckResu
     is_generic = service_slugs.isdisjoint(definition.fits.services)
     prefers_service_playbook = environment.is_production and is_generic
     for playbook, other_definition, missing_roles in list_with_missing_roles(context.incident, "rollback"):
-        if not missing_roles:
+        if not missing_roles:  # it has all its connections, so that is not why it was passed over
             continue
         names_service = any(slug in service_slugs for slug in other_definition.fits.services)
-        is_better_fit = prefers_service_playbook and names_service and not other_definition.keeps_release
+        replaces_release = not other_definition.keeps_release
+        is_better_fit = prefers_service_playbook and names_service and replaces_release
         if playbook.slug == registered_slug or is_better_fit:
             roles = join_names([ROLES[role] for role in missing_roles], "and")
             fix = Fix(f"Add the missing connections to the environment: {roles}.", context.settings_url)
@@ -128,11 +129,15 @@ def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | 
 
 
 def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> CheckResult:
-    """Report the planner's refusal. If an earlier check explains it, escalate that check's result instead."""
+    """Report that the planner refused the rollback.
+
+    If an earlier check found the reason, such as bad credentials, return its result as not ready instead.
+    """
     message = f"{REFUSAL_MESSAGE} {refusal.message}"
     if isinstance(refusal, StepRejectedError):
         connection = _get_connection(context, refusal.connection_id)
         connection_result = build_connection_result(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, connection)
+        # `root_causes` has the connection's cause if an earlier check traced its failures to something else.
         is_connection_problem = refusal.is_access_failure or connection_result.cause in context.root_causes
         # The only other reason for a rejected step that an earlier check can explain is a missing backup.
         likely_cause = connection_result.cause if is_connection_problem else get_missing_backup_cause(connection.pk)
@@ -152,6 +157,7 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
     step = failed_read.step
     connection = _get_connection(context, step["connection"]["id"])
     message = f"Step {step['position']} ({step['name']}): {failed_read.message}"
+    # A connection failure may pass by itself, unless it is about credentials, permissions or a quota.
     is_transient = is_access_failure(failed_read.cause) and failed_read.cause.category not in FIXABLE_CATEGORIES
     state = ReadinessState.UNKNOWN if is_transient else ReadinessState.AT_RISK
 
@@ -165,7 +171,7 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
 
 
 def _find_earlier_result(context: CheckContext, cause: str) -> CheckResult | None:
-    """Return the result with this cause, preferring that of a check which examines the connection itself."""
+    """Return an earlier check's result for this cause or its root cause, preferring the credentials or runner check."""
     root_cause = context.root_causes.get(cause, cause)
     matches = [result for result in context.earlier_results if result.cause == root_cause]
     for result in matches:

@@ -51,7 +51,7 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, get_runner_cause(runner), fix)
     if denial := get_denial(runner, context.environment.to_ref()):
         cause = f"runner_denied:{runner.pk}:{context.environment.pk}"
-        _attribute_failures(context, state, cause)
+        _attribute_failures(context, state, cause)  # so that the connection's failed calls are reported under it
         fix = Fix("Allow the runner in this environment.", runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, denial, cause, fix)
     if error := state.runner_error:
@@ -72,8 +72,9 @@ def _attribute_failures(context: CheckContext, state: ConnectionState, cause: st
 
 
 def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) -> CheckResult:
-    """Describe a runner's error and its fix. Server output is left out; only the runner's access test is quoted."""
+    """Describe a runner's error and its fix. Only errors of its access test are quoted, never other server output."""
     connection = state.connection
+    # Results with the same cause key are notified once, so an error of the whole runner is keyed by the runner.
     is_runner_wide = error.code in access_check.RUNNER_WIDE_CODES
     cause = f"runner_access:{runner.pk}:{error.code}" if is_runner_wide else f"runner_access:{connection.pk}"
     url = reverse("providers:connection", args=[connection.pk])

@@ -37,7 +37,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield whether the target is compatible with the schema, and an unknown result if a database is unreadable."""
     environment = context.environment
     target = context.target
-    if context.is_requested:  # only a check that a user asked for reads the database
+    if context.is_requested:  # a user asked for this check; otherwise the stored schema is used
         read_now(environment)
     if target is None:
         return
@@ -46,7 +46,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     verdict = assess_target(target, replaced)
     url = reverse("schema:detail", args=[environment.service.slug, environment.name])
     failing_database = verdict.evidence.failing_database if verdict.evidence else None
-    if not verdict.is_satisfied:
+    if not verdict.is_satisfied:  # there is a known incompatibility
         cause = _get_incompatibility_cause(environment, replaced)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, verdict.because, cause, Fix(INCOMPATIBLE_FIX, url))
     elif failing_database is None:
@@ -61,9 +61,9 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 
 def _get_incompatibility_cause(environment: Environment, replaced: Deployment | None) -> str:
-    """Return a cause that is specific to the replaced release, so that each release is notified separately.
+    """Return the key under which a schema incompatibility is notified: one for each release to roll back from.
 
-    The release's first live period identifies it, because that ID survives a merge of deployments.
+    It uses the ID of the release's first live period, which stays the same if duplicate deployments are merged.
     """
     first_period = replaced.live_periods.order_by("started_at").first() if replaced else None
     subject = first_period or replaced or environment

@@ -104,7 +104,7 @@ def _is_open(problem: Problem) -> bool:
 
 
 def _record_failures(cause: str, problems: Sequence[Problem], audience: Audience) -> list[RecipientChange]:
-    """Store the cause's state for each recipient, and return the changes for those to whom it is new."""
+    """Record which recipients know of this cause, and return a change to announce to each for whom it is news."""
     problems_by_recipient: dict[Recipient, list[Problem]] = defaultdict(list)
     for problem in problems:
         for recipient in audience.list_recipients(problem):
@@ -115,14 +115,18 @@ def _record_failures(cause: str, problems: Sequence[Problem], audience: Audience
         change = _record_failure(cause, recipient, recipient_problems)
         if change is None:
             continue
-        # A recipient who gets a separate outage message hears of the cause again only if it blocks rollbacks.
+        # Runner outages have their own message. Its recipients are notified here only if rollbacks are blocked.
         if change.state == ReadinessState.NOT_READY or not audience.gets_outage_message(recipient, cause):
             entries.append(RecipientChange(recipient, change))
     return entries
 
 
 def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem]) -> Change | None:
-    """Record that the recipient is notified of the cause. Return the change, or None if there is nothing new."""
+    """Record that the recipient is notified of the cause. Return what to tell them, or None if nothing is new.
+
+    There is one problem per environment. Its `state` is the latest result, and `confirmed_state` follows it once
+    that has persisted.
+    """
     confirmed = [problem for problem in problems if problem.confirmed_state != ReadinessState.READY]
     if not any(problem.needs_notification for problem in confirmed):
         return None
@@ -146,14 +150,17 @@ def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem
     notified.notified_at = database_now()
     notified.save()
 
-    # One confirmation is enough for all environments in which the cause has this state.
+    # Also name the environments in which this state is not confirmed yet; one confirmation covers them all.
     environments = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
     fix = Fix(worst.fix_instruction, worst.fix_url) if worst.fix_instruction else None
     return Change(state, worst.message, environments, fix)
 
 
 def _record_resolutions(cause: str, problems: Sequence[Problem], audience: Audience) -> list[RecipientChange]:
-    """Resolve the cause for each recipient whose environments no longer have it, and return their changes."""
+    """Mark the cause as resolved for recipients whose environments no longer have it, and return what to tell them.
+
+    `problems` are the cause's remaining open problems. A `NotifiedCause` records what one recipient was last told.
+    """
     affected_ids = [problem.environment_id for problem in problems]
     notified_causes = NotifiedCause.objects.filter(organisation_id=audience.organisation_id, cause=cause)
     entries = []

@@ -39,7 +39,10 @@ class FailingResult:
 
 
 def is_masked_by(problem: Problem, failure: FailingResult) -> bool:
-    """Return True if a confirmed problem may be absent from the latest check only because `failure` hides it."""
+    """Return True if `problem` may still exist, and was not found again only because a newer failure hides it.
+
+    `confirmed_state` is the problem's last state that persisted. Only an at-risk or not-ready problem can be hidden.
+    """
     if problem.confirmed_state in (ReadinessState.READY, ReadinessState.UNKNOWN):
         return False
     if failure.result.state == ReadinessState.UNKNOWN:
@@ -53,8 +56,8 @@ def is_masked_by(problem: Problem, failure: FailingResult) -> bool:
 
 
 def _hides(cause: str, problem: Problem) -> bool:
-    """Return True if a failure with this cause stops the checks from reporting the problem."""
-    code, _, subject = cause.partition(":")
+    """Return True if a failure with this cause, a key such as "credentials:<ID>", keeps `problem` from being found."""
+    code, _, subject_id = cause.partition(":")
     if code == "credentials":  # the expiry of rejected credentials is not reported
-        return problem.cause == f"credentials_expiry:{subject}"
+        return problem.cause == f"credentials_expiry:{subject_id}"
     return problem.check_name in MASKED_CHECKS_BY_CODE.get(code, ())
