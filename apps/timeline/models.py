@@ -35,7 +35,10 @@ class ClampedDateTimeField(models.DateTimeField):  # type: ignore[type-arg]
     """Reads an extreme time as the nearest ordinary one, since Python cannot load it and the row cannot be repaired."""
 
     def select_format(self, compiler: SQLCompiler, sql: str, params: Any) -> tuple[str, Any]:
-        """Clamp the column when it is selected. Filters and the audit log's verification see the stored value."""
+        """Clamp the selected value to the years 1970 to 2200, because Python cannot load extreme timestamps.
+
+        Filters and SQL expressions, including the audit log's verification, still see the stored value.
+        """
         is_plain_column = sql.endswith(f'."{self.column}"')
         if not is_plain_column:
             return sql, params

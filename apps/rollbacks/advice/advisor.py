@@ -84,6 +84,7 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     deadline = get_recovery_deadline(incident)
     published = list_published(incident.organisation_id)
     definitions = [playbook.definition for playbook in published]
+    # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     judgement = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
     suspects = rank_suspects(incident)
@@ -95,6 +96,7 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     offers = _build_rollback_offers(incident, target.deployment, playbooks) if target else []
     offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
 
+    # List the suggested playbooks that cannot run, because the environment lacks a connection that they need.
     unusable = []
     for definition in definitions:
         missing_roles = sorted(definition.required_roles - connected_roles)
@@ -204,10 +206,15 @@ def _build_rollback_offer(
     schema_verdict: SchemaVerdict,
     reverted: RevertedChanges,
 ) -> RecoveryOffer:
-    """Build the recovery option for a rollback playbook: its duration, data loss and required approvals."""
+    """Build the recovery option for a rollback playbook: its duration, data loss and required approvals.
+
+    Uses the playbook's optional `recovery` section where present, and otherwise infers the values from its steps.
+    """
     inputs = _get_default_inputs(definition)
-    facts = build_condition_facts(incident, incident.environment.live, inputs, schema_verdict.migrations, reverted)
-    definition = filter_steps(definition, facts)
+    condition_values = build_condition_facts(
+        incident, incident.environment.live, inputs, schema_verdict.migrations, reverted
+    )
+    definition = filter_steps(definition, condition_values)  # drops steps whose `only_if` is false
     recovery = definition.recovery
     estimate = _estimate_duration(definition, past_durations)
     data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
@@ -222,10 +229,10 @@ def _build_rollback_offer(
         playbook=definition.slug,
         agree_minutes=approval_minutes,
         run_minutes=estimate.minutes,
-        reach=recovery.reach if recovery else _infer_reach(definition),
+        reach=recovery.reach if recovery else _infer_reach(definition),  # feature, application or data
         data_loss=data_loss,
-        lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],
-        who=describe_requirement(policy_decision.required_approvers, role_labels),
+        lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],  # the text for the `data_loss` category
+        who=describe_requirement(policy_decision.required_approvers, role_labels),  # who must approve
         impact=recovery.impact if recovery else definition.summary,
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
@@ -235,9 +242,9 @@ def _build_rollback_offer(
 
 
 def _list_losses(definition: Definition, schema_verdict: SchemaVerdict, reverted: RevertedChanges) -> list[str]:
-    """Describe what a run would lose through schema changes, the playbook's steps and the reverted releases."""
-    playbook_verdict = replace(schema_verdict, steps=predict_database_steps(definition))
-    schema_loss = playbook_verdict.loss
+    """List the data that a rollback would lose through schema changes, playbook steps and reverted releases."""
+    # The loss from schema changes depends on which database steps this playbook would run.
+    schema_loss = replace(schema_verdict, steps=predict_database_steps(definition)).loss
     losses = [schema_loss] if schema_loss else []
     losses.extend(loss.text for loss in definition.all_losses)
     losses.extend(reverted.losses)
@@ -280,7 +287,7 @@ def _infer_data_loss(definition: Definition) -> DataLoss:
 
 
 def _infer_reach(definition: Definition) -> RollbackScope:
-    """Infer how much is rolled back from the roles used, for a playbook that does not declare it."""
+    """Infer whether a playbook rolls back data, the application or a feature from the connections that it needs."""
     roles = definition.required_roles
     if "database" in roles or "backend" in roles:
         return RollbackScope.DATA

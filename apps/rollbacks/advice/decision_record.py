@@ -49,6 +49,7 @@ def record_choice(
         )
 
     override_note = "" if is_recommended else f" instead of the recommended “{recommended.offer.name}”"
+    # The keyword names below are stored in the audit log, so they keep older terms such as `way` for the strategy.
     return record_event(
         events.RECOVERY_OPTION_CHOSEN,
         incident,
@@ -62,6 +63,7 @@ def record_choice(
         as_advised=is_recommended,
         advice=assessment.advice.reason,
         answers=serialize_answers(assessment.answers),
+        # The current severity, and the one that the organisation's decision matrix suggests.
         severity={"now": incident.severity, "by_the_matrix": assessment.judgement.severity},
         options=[option_as_json(option) for option in assessment.advice.options],
     )
@@ -87,14 +89,14 @@ def option_as_json(option: RankedOption) -> dict[str, DetailValue]:
         "way": offer.strategy,
         "playbook": offer.playbook or None,
         "name": offer.name,
-        "agree_minutes": offer.agree_minutes,
+        "agree_minutes": offer.agree_minutes,  # the time allowed for approval
         "run_minutes": offer.run_minutes,
         "finish_at": option.finish_at.isoformat() if option.finish_at else None,
-        "in_time": option.in_time,
-        "by_the_matrix": option.matrix_selected,
-        "reach": offer.reach,
+        "in_time": option.in_time,  # whether it would finish by the recovery deadline
+        "by_the_matrix": option.matrix_selected,  # whether the decision matrix suggests it
+        "reach": offer.reach,  # feature, application or data
         "data_loss": offer.data_loss,
-        "lost": offer.lost,
+        "lost": offer.lost,  # the text for the `data_loss` category
         "migrations_unknown": offer.has_unknown_migrations,
         "who_agrees": offer.who,
         "impact": offer.impact,

@@ -166,11 +166,13 @@ def simulate(
     inputs: Mapping[str, object] | None = None,
     runs_custom_reads: bool = False,
 ) -> DryRun:
-    """Plan as if proposed during the incident, using current provider state. Call outside a transaction.
+    """Dry-run a playbook revision for an incident, using the providers' current state. Nothing is proposed or changed.
 
-    `target` identifies a release other than the default. Without `inputs`, sample values are used. Nothing is proposed
-    or changed. `ReadPolicy` limits and audits provider reads; set `runs_custom_reads` only for a POST request. Raises
-    `ForbiddenError` or `NotFoundError`.
+    `target` identifies the release to switch to. It defaults to that of the incident's real rollback, if it had one.
+    Without `inputs`, sample values are used. `runs_custom_reads` allows user-defined provider reads; set it only for a
+    POST request, since a mere link can cause a GET.
+
+    Call this outside a transaction. Raises `ForbiddenError` or `NotFoundError`.
     """
     permissions.may_edit(by, revision).raise_if_denied()
     environment = environment or incident.environment
@@ -178,7 +180,7 @@ def simulate(
         raise NotFoundError("Not found.")
     may(by, SEE_INTERNAL, environment).raise_if_denied()
 
-    incident = scope.focus_on(incident, environment)
+    incident = scope.focus_on(incident, environment)  # a copy with `environment` as its primary environment
     definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))
     previous = actual_run.previous if actual_run else _get_live_deployment(incident)
@@ -197,15 +199,15 @@ def simulate(
     # Without a target, only a partial plan is built, and it never reads the placeholder.
     target_or_placeholder = deployment or Deployment(environment=environment)
     proposal_input = ProposalInput(
-        incident,
-        environment,
-        target_or_placeholder,
-        previous,
-        revision,
-        definition,
-        input_values,
-        by,
-        new_id(),
+        incident=incident,
+        environment=environment,
+        target=target_or_placeholder,
+        previous=previous,
+        revision=revision,
+        definition=definition,
+        inputs=input_values,
+        requester=by,
+        rollback_id=new_id(),
         is_dry_run=True,
         runs_custom_reads=runs_custom_reads,
     )
@@ -220,7 +222,7 @@ def _plan(simulation: DryRun, proposal_input: ProposalInput) -> DryRun:
     if simulation.issues:
         return _add_partial_plan(simulation, proposal_input)
     try:
-        draft = build_plan(proposal_input, check_preconditions=False)  # the predictions run every check
+        draft = build_plan(proposal_input, check_preconditions=False)  # `_add_plan` runs those checks itself
     except ApplicationError as error:
         return _add_partial_plan(simulation, proposal_input, planning_error=str(error))
     return _add_plan(simulation, proposal_input, draft)
@@ -262,7 +264,7 @@ def _add_partial_plan(simulation: DryRun, proposal_input: ProposalInput, plannin
 def _add_predictions(
     simulation: DryRun, proposal_input: ProposalInput, steps: Sequence[StepSpec], observations: StepObservations
 ) -> DryRun:
-    """Add the rows of the planned steps, and the issues that reading their current state reveals."""
+    """Return the dry run with a table row and a predicted outcome for each step, and the issues that those reveal."""
     environment = proposal_input.environment
     role_labels = get_role_names(environment.organisation_id)
     predictions = predict_steps(environment, steps, observations, read_policy=proposal_input.read_policy)
@@ -283,10 +285,11 @@ def _add_predictions(
 
 def _build_unresolved_row(step: UnresolvedStep) -> dict[str, object]:
     """Return the plan table row of a step that could not be planned."""
-    mark = "failed" if step.is_blocked else "unknown"
+    status = "failed" if step.is_blocked else "unknown"
     expected_action = "This step cannot run." if step.is_blocked else "What this step would do is unknown."
-    observation = (mark, step.reason)
+    observation = (status, step.reason)
     prediction = StepPrediction(observations=(observation,), expected_action=expected_action)
+    # These keys are the table's columns. Only "foreseen", the predicted outcome, has content for such a step.
     empty_cells = dict.fromkeys(("detail", "by", "risk", "undo", "usual"), "")
     return {**empty_cells, "position": step.position, "name": step.name, "is_unresolved": True, "foreseen": prediction}
 
@@ -325,7 +328,7 @@ def _find_actual_run(incident: Incident, kind: str) -> Rollback | None:
 
 
 def _get_live_deployment(incident: Incident) -> Deployment | None:
-    """Return the deployment that was live at declaration or, for an open incident, the one to roll back from."""
+    """Return the deployment to roll back from. For a resolved incident, that is the last one before its declaration."""
     if incident.resolved_at is None:
         return incident.environment.rollback_source()
     deployments = incident.environment.deployments.filter(deployed_at__lte=incident.declared_at)
@@ -337,7 +340,7 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
 
     `previous` is the deployment to roll back from. `identifier` is the user's choice, or empty for the default.
     """
-    if definition.keeps_release and previous:
+    if definition.keeps_release and previous:  # the playbook does not change the live release
         return previous
     is_open = incident.resolved_at is None
     if identifier or is_open or previous is None:

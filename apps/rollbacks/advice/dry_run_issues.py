@@ -113,13 +113,14 @@ def iter_finding_issues(findings: Sequence[Finding]) -> Iterator[Issue]:
 
 
 def iter_step_issues(steps: Sequence[StepSpec], predictions: Mapping[int, StepPrediction]) -> Iterator[Issue]:
-    """Yield an issue for each read that failed, and for each precondition that currently fails."""
+    """Yield an issue for each failure to read a step's state from its provider, and for each failing precondition."""
     precondition_positions = {spec["position"] for spec in list_preconditions(steps)}
     for spec in steps:
         position = spec["position"]
         prediction = predictions[position]
         for read_error in prediction.read_errors:
             message = f"Step {position}: {read_error.message}"
+            # Only some error categories have an issue code. Any other error just leaves the state unknown.
             code = CODE_BY_ERROR_CATEGORY.get(read_error.cause.category) if read_error.cause else None
             if code:
                 level = IssueLevel.WARNING if spec["on_failure"] == "continue" else IssueLevel.BLOCKER
@@ -127,7 +128,7 @@ def iter_step_issues(steps: Sequence[StepSpec], predictions: Mapping[int, StepPr
             else:
                 yield Issue(IssueLevel.UNKNOWN, "state_unknown", message, position)
 
-        is_failing = any(mark == "failed" for mark, _ in prediction.observations)
+        is_failing = any(status == "failed" for status, _ in prediction.observations)
         if position in precondition_positions and is_failing:
             message = f"Step {position} is a precondition that currently fails."
             yield Issue(IssueLevel.WARNING, "precondition_failed", message, position)

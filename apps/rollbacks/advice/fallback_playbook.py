@@ -87,10 +87,11 @@ def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
 
 
 def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequence[Step]) -> bool:
-    """Return whether to recommend the fallback `playbook` over proposing the run's own playbook again.
+    """Return whether to recommend the fallback `playbook` instead of retrying the failed rollback's playbook.
 
-    It is recommended if the run's changes were applied and did not work. A provider error says nothing about the
-    approach, so then the run's playbook must have failed before, and the fallback must not touch data.
+    It is recommended in two cases:
+    - The rollback applied its changes and they did not work. A provider error does not count as that.
+    - The same playbook has failed in another run for this incident, and the fallback is known not to roll back data.
     """
     run_applied_changes = rollback.steps.filter(applied_at__isnull=False).exclude(role__in=MESSAGE_ROLES).exists()
     for step in failed_steps:
@@ -112,7 +113,7 @@ def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequenc
 
 
 def _awaits_new_credentials(rollback: Rollback, step: Step) -> bool:
-    """Return True if the step has sent nothing because its replaced credentials must be accepted first."""
+    """Return True if the step has made no attempt yet, and its connection's new credentials must be accepted first."""
     if step.state != StepState.UNKNOWN or step.attempts.all():
         return False
     return find_replacement(rollback, step.position) is not None

@@ -63,9 +63,9 @@ class PartialPlan:
 
 
 def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> PartialPlan:
-    """Plan and observe every step that can be planned.
+    """Plan as many steps as possible for an incomplete proposal, collecting the errors instead of raising them.
 
-    A step stays unresolved if it needs an input that the proposal lacks, or the target while `has_target` is False.
+    A step is listed as unresolved if it needs a missing input, or needs the target release while `has_target` is False.
     """
     environment = proposal_input.environment
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
@@ -75,7 +75,7 @@ def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> Pa
         definition, skipped_checks = skip_url_checks(definition, environment)
         plan.omitted += skipped_checks
     except InvalidInputError as error:
-        plan.reject(error, error.code)
+        plan.reject(error, code=error.code)
 
     values = build_placeholder_values(proposal_input)
     for position, step in enumerate(definition.steps, start=1):
@@ -83,7 +83,7 @@ def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> Pa
     for follow_up_error in _iter_follow_up_errors(definition, environment):
         plan.reject(follow_up_error, "connection_missing")
 
-    # Read the current state of the planned steps from the providers, which may reject some of them.
+    # Each reading asks a provider for the current state of something that a step would change. It may reject the step.
     target = proposal_input.target if has_target else None
     add_identity_parameters(plan.readings, (proposal_input.previous, target))
     proposal_input.read_policy.authorise_readings(plan.readings)
@@ -105,7 +105,7 @@ def _get_unknown_names(proposal_input: ProposalInput, *, has_target: bool) -> se
 
 
 def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) -> StepSelection:
-    """Return the playbook with the steps that may apply. A condition on an unknown input omits no step."""
+    """Filter the playbook's steps by their `only_if` conditions, ignoring conditions whose value is not known yet."""
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
     definition = proposal_input.definition
     previous = proposal_input.previous
@@ -147,7 +147,7 @@ def _add_step(
         plan.unresolved.append(UnresolvedStep(position, step.name, reason, is_blocked=False))
         return
 
-    readings: list[PartReading] = []  # filled by `plan_step`, and discarded if it fails
+    readings: list[PartReading] = []  # `plan_step` appends the provider state lookups that the step needs
     try:
         plan.steps.append(plan_step(environment, step, position, values, readings))
     except InvalidInputError as error:

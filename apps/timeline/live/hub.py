@@ -119,15 +119,15 @@ class Hub:
     """Reads and renders once for all viewers. Bound to one event loop."""
 
     def __init__(self) -> None:
-        self.viewers: dict[UUID, set[Viewer]] = defaultdict(set)
-        self.last_seq: dict[UUID, int] = {}
-        self.pending_organisations: set[UUID] = set()
-        self.render_cache: dict[Topic, tuple[int, float, Fragment]] = {}
-        self.render_tasks: dict[tuple[Topic, int], asyncio.Task[Fragment]] = {}
+        self.viewers: dict[UUID, set[Viewer]] = defaultdict(set)  # by organisation ID
+        self.last_seq: dict[UUID, int] = {}  # the sequence number of each organisation's last broadcast event
+        self.pending_organisations: set[UUID] = set()  # those that may have new events
+        self.render_cache: dict[Topic, tuple[int, float, Fragment]] = {}  # (event seq, render time, fragment)
+        self.render_tasks: dict[tuple[Topic, int], asyncio.Task[Fragment]] = {}  # by (topic, event seq)
         self.wakeup = asyncio.Event()
         self.refreshed_at = time.monotonic()
         self.is_closing = False
-        self.executor = ThreadPoolExecutor(3, thread_name_prefix="hub")
+        self.executor = ThreadPoolExecutor(max_workers=3, thread_name_prefix="hub")
         self.tasks = [
             asyncio.create_task(run_loop())
             for run_loop in (self._listen, self._dispatch_loop, self._close_unauthenticated_streams)
@@ -261,7 +261,10 @@ class Hub:
                         viewer.enqueue(seq, frame)
 
     async def _refresh_topics(self) -> None:
-        """Re-render time-dependent topics. Runs in the dispatch loop, so an older frame never follows a newer one."""
+        """Re-render the live page fragments that change with time, and send the changes to their viewers.
+
+        This runs in the dispatch loop, so it cannot overwrite a newer rendering caused by an event.
+        """
         self.refreshed_at = time.monotonic()
         for topic, viewers in _group_by_topic(self._list_viewers()).items():
             try:
@@ -271,7 +274,7 @@ class Hub:
                 continue
             if fragment:
                 for viewer in viewers:
-                    viewer.enqueue_changes(None, fragment)
+                    viewer.enqueue_changes(seq=None, fragment=fragment)  # no event caused this change
 
 
 def _group_by_topic(viewers: Iterable[Viewer]) -> dict[Topic, list[Viewer]]:

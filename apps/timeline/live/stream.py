@@ -66,7 +66,7 @@ async def _stream_fragments(
     live_hub = get_hub()
     latest_seq = await live_hub.subscribe(viewer)
     try:
-        yield PADDING + "retry: 1500\n\n"
+        yield PADDING + "retry: 1500\n\n"  # an SSE comment to flush buffers, then the reconnection delay in ms
         fragment = await live_hub.get_fragment(topic, latest_seq)
         yield format_frame(viewer.build_initial_html(fragment), seq=latest_seq)
         async for text in _stream_queued_frames(viewer, latest_seq, allowed):
@@ -82,14 +82,14 @@ async def _stream_events(
     load_page: Callable[[int], list[Event]],
     credential: StreamCredential | None = None,
 ) -> AsyncIterator[str]:
-    """Yield every event once, in order: the backlog after `after`, then live events."""
+    """Yield each event once, in order: the stored ones after sequence number `after`, then live ones."""
     viewer = Viewer(topic, credential or StreamCredential())
     live_hub = get_hub()
     await live_hub.subscribe(viewer)
     serialize_event = RENDERERS[topic.name].serialize_event
     assert serialize_event is not None
     try:
-        yield PADDING + "retry: 1500\n\n"
+        yield PADDING + "retry: 1500\n\n"  # an SSE comment to flush buffers, then the reconnection delay in ms
         while page := await live_hub.run_in_thread(partial(_serialize_page, load_page, serialize_event, after)):
             for seq, text in page:
                 yield format_frame(text, seq=seq)
@@ -107,7 +107,10 @@ def _serialize_page(
 
 
 async def _stream_queued_frames(viewer: Viewer, after: int, allowed: Callable[[], bool]) -> AsyncIterator[str]:
-    """Yield the viewer's frames after `after`, with heartbeats, until the stream closes or access is revoked."""
+    """Yield the viewer's queued server-sent events and heartbeats, until the stream closes or `allowed()` is False.
+
+    `after` is the sequence number of the last event that the client has. Events up to it are skipped.
+    """
     checked_at = time.monotonic()
     while True:
         if viewer.recheck_permission.is_set() or time.monotonic() - checked_at > PERMISSION_CHECK_SECONDS:

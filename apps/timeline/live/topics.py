@@ -45,11 +45,12 @@ def register_topic(
     needs_refresh: Callable[[str], bool] | None = None,
     render_changes: Callable[[str, str, Sequence[Event]], str] | None = None,
 ) -> None:
-    """Register a topic: `render(key, audience)` returns its fragment, or `serialize_event(event)` one frame.
+    """Register a kind of live-updating content. `key` identifies the object shown, such as an incident.
 
-    While `needs_refresh(key)` is true, the fragment is re-rendered every 30 seconds even without events, because it
-    shows changing numbers. `render_changes(key, audience, events)` renders only the parts that the events can affect,
-    for topics that are expensive to render in full.
+    - `concerns(event, key)` returns whether an event affects that object.
+    - `render(key, audience)` returns its HTML. Alternatively, `serialize_event(event)` streams each event as it is.
+    - While `needs_refresh(key)` is true, the HTML is re-rendered every 30 seconds, even without events.
+    - `render_changes(key, audience, events)` renders only the affected parts, where a full rendering is expensive.
     """
     RENDERERS[name] = Renderer(concerns, render, serialize_event, needs_refresh, render_changes)
 
@@ -66,7 +67,10 @@ def list_events_after(organisation_id: UUID, seq: int) -> list[Event]:
 
 
 def build_frames(topic: Topic, events: list[Event]) -> list[tuple[int, str | Fragment]]:
-    """Return the frames that new events produce for a topic: one fragment, or one frame per event."""
+    """Return the `(sequence number, content)` pairs to stream to a topic's viewers after new events.
+
+    An event feed gets one pair per relevant event. An HTML topic gets a single rendering for the whole batch.
+    """
     renderer = RENDERERS[topic.name]
     relevant_events = [event for event in events if renderer.concerns(event, topic.key)]
     if not relevant_events:

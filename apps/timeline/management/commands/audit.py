@@ -86,7 +86,8 @@ class Command(BaseCommand):
                 for line in _iter_lines(organisation, days):
                     self.stdout.write(line, ending="")
             return
-        path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / output.expanduser()).resolve()
+        caller_directory = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the `portal` command
+        path = (caller_directory / output.expanduser()).resolve()
         try:
             entry_count = _write_file(path, organisations, days)
         except OSError as error:
