@@ -127,7 +127,8 @@ class RollbacksConfig(AppConfig):
         )
         register_periodic_task("count production rows", row_count_baselines.run_due_counts, interval_seconds=60)
         terminal_events = (*events.TERMINAL_EVENTS, *group_events.TERMINAL_EVENTS)
-        # Registered here because the end of a run is anchored immediately, and only this app knows those event kinds.
+        # Anchoring saves a checkpoint of the audit log, which happens immediately when a run ends. The task is
+        # registered here because only this app knows those event kinds.
         register_periodic_task(
             "anchor the audit log",
             partial(writer.write_due_anchors, [kind.name for kind in terminal_events]),

@@ -86,7 +86,7 @@ def _collect_pending_connection_ids(runs: Sequence[Rollback]) -> frozenset[str]:
 
 
 def filter_blocked_by(freeze: Freeze, all_blocked: Sequence[BlockedRun]) -> list[BlockedRun]:
-    """Return the rollbacks that this freeze blocks. Its `also_holds` must already be set."""
+    """Return the rollbacks that this freeze blocks. Pass the freeze through `attach_shared_connections` first."""
     if freeze.stops != "rollbacks":
         return []
     return [run for run in all_blocked if _is_blocked_by(freeze, run)]

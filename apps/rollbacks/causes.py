@@ -67,6 +67,7 @@ def describe(cause: Cause, attempt_count: int = 1) -> str:
     text = SUMMARIES[cause["category"]].format(provider=cause["provider"])
     status = cause["status"]
     if status and status >= 300:  # omit a 2xx status, with which some providers report errors
+        # If an operator can fix the cause, keep the summary that names it. Otherwise, report just the status.
         text = f"{text} ({status})" if is_fixable(cause) else f"{cause['provider']} returned {status}"
     text += PHASE_CLAUSES.get(cause["phase"], "")
     if attempt_count > 1:
@@ -90,8 +91,9 @@ def find_run_cause(rollback: Rollback, steps: Iterable[Step]) -> Cause | None:
     if rollback.state not in {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}:
         return None
     steps_with_cause = [step for step in steps if step.cause]
-    # A completed step has a cause only if its undo is stuck, which is then the more recent problem.
+    # A step that succeeded or was skipped has an error only if undoing it failed, which is the most recent problem.
     if stuck_undos := [step for step in steps_with_cause if step.is_done]:
         return stuck_undos[0].cause
+    # This leaves out failed steps that the run was allowed to continue past.
     unfinished_steps = [step for step in steps_with_cause if not step.is_finished]
     return unfinished_steps[-1].cause if unfinished_steps else None

@@ -84,6 +84,7 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
 
     A provider's message covers one request and often says that nothing changed, so it cannot summarize such a run.
     """
+    # A failed step counts as finished if the run may continue past it.
     failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
     if failed is None or failed.kind != "action":
         return ""
@@ -115,7 +116,10 @@ def is_marked_done(step: Step) -> bool:
 
 
 def get_step_change(step: Step, planned: StepSpec) -> Change:
-    """Derive a step's effect from its state and attempts. A part is one item that the step changes, such as a flag."""
+    """Derive what a step has changed from its state and its attempts, which are its requests to the provider.
+
+    A part is one item that the step changes, such as a flag. To compensate a step is to undo it.
+    """
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
@@ -129,9 +133,9 @@ def get_step_change(step: Step, planned: StepSpec) -> Change:
 
     if step.compensated:
         effect = Effect.UNKNOWN if ambiguous_parts else Effect.UNDONE
-    elif undo_sent:
+    elif undo_sent:  # but not verified
         effect = Effect.UNKNOWN
-    elif is_marked_done(step):
+    elif is_marked_done(step):  # by an operator, without verification
         effect = Effect.MANUAL
     elif step.state == StepState.SUCCEEDED:
         effect = Effect.UNCHANGED if not attempts and _was_already_in_place(step, planned) else Effect.CHANGED

@@ -23,7 +23,7 @@ Subject = TypeVar("Subject", Rollback, RollbackGroup)
 
 
 def submit_ballot(subject: Rollback | RollbackGroup, ballot: Ballot, *, by: Person) -> None:
-    """Approve or reject the run or the group. For a member of a group, the ballot must name the group's hash."""
+    """Approve or reject a run or a group. A vote on a run in a group applies to the group, and must carry its hash."""
     if isinstance(subject, RollbackGroup):
         groups.vote_on_group(subject, ballot, by=by)
     elif subject.group:
@@ -33,7 +33,7 @@ def submit_ballot(subject: Rollback | RollbackGroup, ballot: Ballot, *, by: Pers
 
 
 def pause(subject: Subject, *, by: Person, reason: str) -> Subject:
-    """Pause before the next provider request, and return the updated subject."""
+    """Pause a run or group before its next provider request, and return it updated. A run pauses with its group."""
     if isinstance(subject, RollbackGroup):
         return groups.pause(subject, by=by, reason=reason)
     if subject.group is None:
@@ -43,7 +43,7 @@ def pause(subject: Subject, *, by: Person, reason: str) -> Subject:
 
 
 def resume(subject: Subject, *, by: Person, reason: str) -> Subject:
-    """Resume after a pause, and return the updated subject."""
+    """Resume a paused run or group, and return it updated. A run in a group resumes the whole group."""
     if isinstance(subject, RollbackGroup):
         return groups.resume(subject, by=by, reason=reason)
     if subject.group is None:
@@ -53,7 +53,7 @@ def resume(subject: Subject, *, by: Person, reason: str) -> Subject:
 
 
 def cancel(subject: Subject, *, by: Person, reason: str) -> Subject:
-    """Cancel everything that has not been sent, and return the updated subject."""
+    """Cancel the remaining steps of a run or group, and return it updated. A run in a group cancels the whole group."""
     if isinstance(subject, RollbackGroup):
         return groups.cancel(subject, by=by, reason=reason)
     if subject.group is None:
@@ -80,8 +80,8 @@ def on_start_rejected(approval_request: ApprovalRequest, by: Person) -> None:
 
 
 def _coordinate_if_decided(approval_request: ApprovalRequest) -> None:
-    """Advance the run's group, if it has one, once none of its members awaits approval."""
-    if approval_request.joint_id is None:
+    """Advance the rollback group that this request belongs to, once none of its runs awaits approval."""
+    if approval_request.joint_id is None:  # only the runs of a group share a joint approval
         return
     members = Rollback.objects.filter(group__joint_approval_id=approval_request.joint_id)
     if not members.filter(state=RollbackState.AWAITING_APPROVAL).exists():

@@ -19,7 +19,10 @@ HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
 
 
 def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Load what `get_losses` needs. Plans and steps are read only for incomplete runs with a planned loss."""
+    """Load what `get_losses` needs.
+
+    The plan and steps are read only for runs that planned a data loss and have an unsuccessful or undone step.
+    """
     plan = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
     steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__approval_request__losses=[])
     needs_plan = HAS_PLANNED_LOSS & Q(_is_incomplete("pk"))
@@ -31,14 +34,18 @@ def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 
 def get_losses(run: Any) -> list[str]:
-    """Return the losses of a run from `prefetch_loss_data`. Those that may not have happened are marked."""
-    if run.incomplete_plan is None or not run.loss_steps:  # a complete run caused every approved loss
+    """Return the data losses of a run loaded with `prefetch_loss_data`. Uncertain ones are marked as unconfirmed."""
+    # These attributes are empty if every step took effect, in which case the run caused every approved loss.
+    if run.incomplete_plan is None or not run.loss_steps:
         return list(run.approval_request.losses)
     return _losses_of_steps(run.loss_steps, parse_plan(run.incomplete_plan))
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Add the boolean alias `lost_data`. Queries the incomplete runs at once, to find those that avoided their loss."""
+    """Add the boolean alias `lost_data`, which is true if a run caused, or may have caused, its planned data loss.
+
+    A run with unsuccessful or undone steps may have avoided the loss. Those runs are loaded now and checked in Python.
+    """
     incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "approval_request__losses")
     lossless_ids = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
     has_lost_data = HAS_PLANNED_LOSS & ~Q(pk__in=lossless_ids)
@@ -53,18 +60,19 @@ def _is_incomplete(run_field: str) -> Exists:
 
 
 def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
-    """Return the planned losses whose steps ran. Losses that only may have happened are marked as unconfirmed."""
+    """Return the plan's data losses that the steps caused. Any that are only possible are marked as unconfirmed."""
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
     compensated = {step.position for step in steps if step.compensated}
     still_in_effect = completed - compensated
 
-    # A loss named by the playbook, the release or the schema check has no step of its own. It follows from the
-    # steps that replace the release or destroy data, and does not necessarily outlast their compensation.
+    # Some losses are declared by the playbook, the release or the schema check instead of by a step. Attribute those
+    # to the main steps, which replace the release or destroy data. Undoing a main step may reverse such a loss, so
+    # it is confirmed only while all of them are still in effect.
     main_steps = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)}
     if not main_steps:
-        main_steps = set(effects)
+        main_steps = set(effects)  # every step that can change something
 
     losses = []
     for loss in plan["losses"]:

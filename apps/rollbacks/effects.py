@@ -139,6 +139,7 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
         return "undo_unverified"
     if step.state == StepState.SUCCEEDED or step.applied_at:
         return "applied"
+    # A part is one item that the step changes, such as a flag. CONFLICT means that a request's outcome is unknown.
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
     conflicting_parts = {attempt.part for attempt in attempts if attempt.state == AttemptState.CONFLICT}
     if any(part not in applied_parts for part in conflicting_parts):
@@ -192,7 +193,7 @@ ATTEMPT_DISPLAY_STATES: dict[str, str] = {
 
 
 def list_part_results(step: Step, spec: StepSpec) -> list[dict[str, str]]:
-    """Return a result line per named part, or [] if the step has only one part or no attempts.
+    """Return a result line per item that the step changes, such as a flag, or [] for a single item or no attempts.
 
     The keys match the verification lines in `parts/_step_row.html`. The step's attempts should be prefetched.
     """
@@ -210,6 +211,7 @@ def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
 
 
 def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
+    """Return the result line for one item that a step changes, such as a flag. "fact" is the line's label."""
     if attempt is None:
         return {"state": "pending", "fact": part, "text": "no request sent"}
     if attempt.state in APPLIED_STATES:

@@ -57,7 +57,10 @@ class CodeChanges:
 
     @property
     def summary(self) -> str:
-        """The size of the change, or why it is not known. Once it is known, it has no text from the repository."""
+        """A sentence with the number of commits and pull requests, or the reason why the comparison is unavailable.
+
+        The summary of a successful comparison contains no text from the repository.
+        """
         if self.result is None:
             return STATUS_MESSAGES.get(self.status) or f"{ERROR_PREFIXES[self.status]} {self.error}"
         clauses = [_describe_range(commit_range, self.result["pull_request_noun"]) for commit_range in self.ranges]
@@ -108,6 +111,7 @@ def get_code_changes(rollback: Rollback) -> CodeChanges | None:
     """Return a run's code changes, or None if it replaces no release. Reads `previous`, `target` and `plan`."""
     if rollback.previous is None or not replaces_release(rollback):
         return None
+    # The worker fetches comparisons only for recent proposals.
     is_queued = timezone.now() - rollback.proposed_at < MAX_PROPOSAL_AGE
     return find_code_changes(rollback.previous, rollback.target, is_queued=is_queued)
 
@@ -127,6 +131,7 @@ def replaces_release(rollback: Rollback) -> bool:
     if rollback.previous_id is None or rollback.previous_id == rollback.target_id:
         return False
     for step in load_plan(rollback)["steps"]:
+        # A manual step could do anything, so assume that it replaces the release.
         if step["kind"] == "human" or step.get("serves_traffic"):
             return True
         # Older plans lack `changes_release`, so assume that each of their actions does.

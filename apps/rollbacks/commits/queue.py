@@ -98,9 +98,9 @@ def get_environments_without_comparison() -> QuerySet[Environment]:
 
 
 def _queue_for_likely_rollback(environment_id: UUID) -> None:
-    """Queue the comparison of the live release with the default target.
+    """Queue a commit comparison of the live release with the default rollback target, ahead of any proposal.
 
-    Approvers are notified as soon as a rollback is proposed, so only an earlier comparison can be included.
+    Approvers are notified as soon as a rollback is proposed, so their message can only use a stored comparison.
     """
     environment = Environment.objects.select_related("live").get(pk=environment_id)
     target = filter_default_targets(environment.deployments.exclude(IS_UNAVAILABLE)).first()

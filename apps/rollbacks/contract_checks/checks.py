@@ -69,7 +69,7 @@ class ProjectChecks:
         if len(releases_by_reference) < len(releases):
             raise CheckFailedError("The adapter lists two releases with the same reference.")
         live = releases_by_reference.get(status.reference)
-        if live is None or status.moving_to:
+        if live is None or status.moving_to:  # `moving_to` is set during a rollout
             raise CheckFailedError("No single listed release serves all traffic. Finish any rollout or traffic split.")
 
         if target_name:
@@ -80,6 +80,7 @@ class ProjectChecks:
         target = next((release for release in candidates if release != live), None)
         if target is None:
             raise CheckFailedError("No rollback target was found. Deploy twice, or name another release as the target.")
+        # New releases do not go live automatically if the project is pinned to one, or is promoted manually.
         is_auto_promotion_off = bool(pin or status.by_hand)
         return Releases(live, target, is_held=is_auto_promotion_off)
 
@@ -89,7 +90,7 @@ class ProjectChecks:
         first = self.provider.observe(self.access, call)
         second = self.provider.observe(self.access, call)
         for observation in (first, second):
-            if observation.state is not ObservedState.OTHER:
+            if observation.state is not ObservedState.OTHER:  # OTHER means that another release is live
                 raise CheckFailedError(f"{get_label(target)} was not observed as inactive. {observation.summary}")
         if first.identity != second.identity:
             raise CheckFailedError("Two consecutive observations differ. Is something else changing the project?")

@@ -54,7 +54,8 @@ def _get_freeze_refusal(connection: Connection) -> str:
 
     Both rollback and deployment freezes apply, because the checks roll back and then deploy the newer release again.
     """
-    with transaction.atomic():  # an organisation without environments may lack the row of a global freeze
+    # A global freeze is stored as one row per organisation. One without environments may lack its row, so add it.
+    with transaction.atomic():
         lock_organisation(connection.organisation_id)
         join_global_freezes(connection.organisation_id)
     freezes = list(Freeze.objects.active().filter(organisation_id=connection.organisation_id))
@@ -64,4 +65,5 @@ def _get_freeze_refusal(connection: Connection) -> str:
     if not blocking:
         return ""
     first_freeze = blocking[0]
-    return f"{first_freeze.stops.capitalize()} for {format_scope(first_freeze)} are frozen."
+    frozen_operations = first_freeze.stops  # such as "rollbacks"
+    return f"{frozen_operations.capitalize()} for {format_scope(first_freeze)} are frozen."

@@ -64,7 +64,7 @@ class ContractSession:
     def _run_checks(self, target_name: str) -> Iterator[Finding]:
         """Run the read-only checks and then, if there is a `confirm` callback, a real rollback."""
         self.connection = lifecycle.check(self.connection, by=self.by)
-        self._require_allowed()  # the check may have revealed another name of a production project
+        self._require_allowed()  # the check may have revealed that this project is also used in production
         yield from (Finding(finding["level"], finding["message"]) for finding in self.connection.findings)
         if not self.connection.check_ok:
             raise CheckFailedError("The connection check failed.")
@@ -97,6 +97,7 @@ class ContractSession:
             raise CheckFailedError(f"{error} {advice}") from error
 
     def _switch(self, checks: ProjectChecks, action: str, release: HostedDeployment) -> Iterator[Finding]:
+        """Make `release` live with a rollback or promote action, after recording the request in the audit log."""
         self._require_allowed()
         attempt_id = uuid4()
         self._record(events.TEST_SWITCH_REQUESTED, version=get_label(release), action=action, attempt=str(attempt_id))

@@ -36,7 +36,7 @@ def try_admit(leased_run: LeasedRun) -> bool:
     if not all(map(is_only_monitoring, earlier_runs)):
         return False
     for earlier_run in earlier_runs:
-        with leased_run.fenced():
+        with leased_run.fenced():  # a transaction that fails if this worker has lost the run's lease
             is_superseded = supersede(earlier_run, run)
             if not is_superseded:
                 return False
@@ -73,7 +73,7 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
 def _get_cancellation_reason(run: Rollback) -> str:
     if lifecycle.is_stale(run):
         return "The environment changed while this run was queued. The run changed nothing. Create a new proposal."
-    if verdict := describe_new_verdict(run):
+    if verdict := describe_new_verdict(run):  # new evidence against the target release
         return f"{verdict} Nothing was changed. {REPROPOSAL_ADVICE}"
     if database_now() >= run.approval_request.expires_at:
         return "The approval expired while this run was queued. Nothing was changed. Create a new proposal."
@@ -81,9 +81,9 @@ def _get_cancellation_reason(run: Rollback) -> str:
 
 
 def supersede(earlier_run: Rollback, run: Rollback) -> bool:
-    """End a run that is only monitoring and record its progress. Return False if its state has changed.
+    """End `earlier_run`, which has made its changes and is only monitoring, so that `run` can start.
 
-    Its fencing token is incremented, so a worker that is advancing it can no longer write.
+    Return False if it is no longer just monitoring. Its lease is revoked, so its worker can no longer write.
     """
     earlier_run = lifecycle.lock(earlier_run)
     if not is_only_monitoring(earlier_run):
@@ -91,21 +91,22 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
     revoke(earlier_run)
 
     monitoring_step, *later_steps = list_remaining_steps(earlier_run)
-    hold_summary = _describe_hold_progress(monitoring_step)
+    progress_text = _describe_hold_progress(monitoring_step)
     message = f"Superseded by {run.reference}."
-    transition_step(monitoring_step, StepState.SKIPPED, message=f"{message} {hold_summary}")
+    transition_step(monitoring_step, StepState.SKIPPED, message=f"{message} {progress_text}")
     for step in later_steps:
         transition_step(step, StepState.SKIPPED, message=message)
 
     transition_run(
         earlier_run,
         RollbackState.SUPERSEDED,
-        reason=f"Changes were applied, but {run.reference} started before monitoring finished. {hold_summary}",
+        reason=f"Changes were applied, but {run.reference} started before monitoring finished. {progress_text}",
     )
     record_run_event(
-        events.SUPERSEDED, earlier_run, by=SYSTEM, title=earlier_run.title, next=run.reference, seen=hold_summary
+        events.SUPERSEDED, earlier_run, by=SYSTEM, title=earlier_run.title, next=run.reference, seen=progress_text
     )
     run_end.apply_follow_up(earlier_run)
+    # If both runs belong to one incident, its recovery continues with the new run.
     if earlier_run.incident_id != run.incident_id:
         recovery.end_after_run(earlier_run)
     return True

@@ -13,7 +13,7 @@ from apps.rollbacks.planning.replaced_credentials import find_replacement
 
 
 def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
-    """Return the decision, or one that stops the step because it cannot use its connection's credentials."""
+    """Return the engine's next decision unchanged, or one that stops the step if its credentials cannot be used."""
     if not isinstance(decision, Send | Undo | Verify | VerifyUndo):
         return decision
     planned_step = leased_run.planned_steps[decision.position]
@@ -23,6 +23,7 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
         guarded_decision = _guard_replaced_credentials(leased_run, decision)
         leased_run.get_access(planned_step)  # raises if the credentials are withheld
     except CredentialsWithheldError as error:
+        # An optional step that has sent nothing can simply fail, so that the run continues without an operator.
         has_sent = any(attempt.position == decision.position for attempt in leased_run.attempts)
         if planned_step.spec["on_failure"] == OnFailure.CONTINUE and not has_sent:
             return Fail(decision.position, str(error))
