@@ -70,20 +70,26 @@ def build_anonymous_requester(organisation: Organisation) -> Person:
 def preview_plan(
     incident: Incident, revision: Revision, target: Deployment, *, requester: Person, plans_target: bool = True
 ) -> PlanPreview:
-    """Plan with the default inputs and the newest backup. Without `plans_target`, skip steps that use the target."""
+    """Preview the plan that a proposal would get with the playbook's default inputs and the newest backups.
+
+    The plan is partial if an input has no usable default, or if `plans_target` is False, which leaves the steps that
+    depend on the target deployment unresolved.
+    """
     try:
         proposal_input = proposals.build_input(
             incident, by=requester, revision=revision, target=target, environment=incident.environment
         )
     except ApplicationError as error:
         return PlanPreview(get_definition(revision), refusal=error)
+
+    # Steps can be conditional on inputs, so the defaults decide which steps apply.
     definition = proposal_input.definition
     proposal_input = replace(proposal_input, inputs=_get_default_inputs(definition, incident))
     applicable_definition = select_possible_steps(proposal_input, has_target=True).definition
 
     backup_parameters = backup_choices.list_backup_parameters(applicable_definition)
     backups = backup_choices.fetch_listings(incident.environment, backup_parameters)
-    # Compute the defaults again, because an input that only skipped steps use can now take a sample value.
+    # Compute the defaults again: a required input that only omitted steps use no longer needs a real value.
     default_inputs = _get_default_inputs(applicable_definition, incident)
     inputs = {**_select_backups(backups), **default_inputs}
     proposal_input = replace(proposal_input, inputs=inputs)
@@ -105,6 +111,7 @@ def _add_plan(preview: PlanPreview, proposal_input: ProposalInput) -> PlanPrevie
 
 
 def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, has_target: bool) -> PlanPreview:
+    """Return the preview with the steps that can be planned despite a missing input or target, and the first error."""
     partial_plan = build_partial_plan(proposal_input, has_target=has_target)
     first_error = partial_plan.errors[0] if partial_plan.errors else None
     failed_reads = _list_failed_reads(partial_plan.steps, group_observations(partial_plan.readings))
@@ -112,15 +119,21 @@ def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, ha
 
 
 def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[str, object]:
-    """Return the defaults, and a sample for each required input whose value cannot make a provider refuse the plan."""
-    decisive_names = _list_decisive_placeholders(definition)
-    known_specs = tuple(spec for spec in definition.inputs if not _needs_real_value(spec, decisive_names))
-    samples = {spec.name: get_sample_value(spec, incident) for spec in known_specs if _is_required(spec)}
-    return proposals.validate_inputs(replace(definition, inputs=known_specs), samples)
+    """Return input values for a preview: the playbook's defaults, and sample values for required inputs.
+
+    A required free-form input that an action or a check uses is omitted, because a provider might reject a sample.
+    """
+    provider_placeholders = _list_decisive_placeholders(definition)
+    fillable_specs = tuple(spec for spec in definition.inputs if not _needs_real_value(spec, provider_placeholders))
+    samples = {spec.name: get_sample_value(spec, incident) for spec in fillable_specs if _is_required(spec)}
+    return proposals.validate_inputs(replace(definition, inputs=fillable_specs), samples)
 
 
 def _list_decisive_placeholders(definition: Definition) -> set[str]:
-    """Return the placeholders that checks and actions use. Messages and manual steps only display theirs."""
+    """Return the names of the placeholders whose values affect what a check or an action does.
+
+    Messages and manual steps are ignored, because they only display their placeholders.
+    """
     follow_up_checks = [check for stage in definition.verification for check in stage.checks]
     names: set[str] = set()
     for step in (*definition.steps, *follow_up_checks):
@@ -161,9 +174,10 @@ def _list_failed_reads(steps: Sequence[StepSpec], observations: StepObservations
 
 
 def _is_harmless(failed_read: FailedRead, steps: Sequence[StepSpec]) -> bool:
-    """Return whether the run could proceed although this read failed during planning."""
+    """Return whether the run could proceed although a step's state could not be read from its provider."""
     step = failed_read.step
-    if step.get("rendered_when_sent"):  # a message is sent even if earlier messages cannot be read
+    is_message_step = step.get("rendered_when_sent")
+    if is_message_step:  # sending a message does not depend on reading anything first
         return True
     if is_access_failure(failed_read.cause):
         return False

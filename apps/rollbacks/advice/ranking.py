@@ -101,7 +101,10 @@ class Advice:
 def rank_options(
     judgement: Assessment, offers: Iterable[RecoveryOffer], *, now: datetime, deadline: datetime
 ) -> Advice:
-    """Rank the offers against `deadline`, the end of the RTO. `offers` must include a hotfix."""
+    """Rank the recovery options (`offers`), which must include a hotfix, with the recommended one first.
+
+    `judgement` is what the decision matrix recommends, and `deadline` is when the recovery time objective expires.
+    """
     options = sorted((_evaluate_offer(offer, judgement, now, deadline) for offer in offers), key=_sort_key)
     rollback = _find_first(options, RecoveryStrategy.ROLLBACK)
     deferral = _find_first(options, RecoveryStrategy.LATER)
@@ -123,7 +126,10 @@ def _find_first(options: Sequence[RankedOption], strategy: str) -> RankedOption 
 
 
 def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, deadline: datetime) -> RankedOption:
-    """Determine whether the offer meets the deadline, and whether the decision matrix recommends it."""
+    """Determine whether a recovery option (`offer`) meets the deadline, and whether it is recommended.
+
+    `judgement` is the result of applying the organisation's decision matrix to the incident.
+    """
     finish_at = None
     in_time = None
     if offer.minutes is not None:
@@ -139,14 +145,14 @@ def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, 
 
 
 def _sort_key(option: RankedOption) -> tuple[object, ...]:
-    """Prefer, in order: matrix choice, no certain data loss, in time, faster, narrower reach, less data loss."""
+    """Sort recovery options best first. False sorts before True, so each element states a drawback."""
     offer = option.offer
     return (
-        not option.matrix_selected,
+        not option.matrix_selected,  # not recommended by the decision matrix
         offer.data_loss == DataLoss.ALWAYS,
-        not option.in_time,
+        not option.in_time,  # may miss the recovery deadline
         inf if offer.minutes is None else offer.minutes,
-        REACH_ORDER.index(offer.reach),
+        REACH_ORDER.index(offer.reach),  # how much of the system it rolls back
         DATA_LOSS_ORDER.index(offer.data_loss),
         offer.name,
     )
@@ -155,10 +161,10 @@ def _sort_key(option: RankedOption) -> tuple[object, ...]:
 def _choose_rollback_or_hotfix(
     judgement: Assessment, rollback: RankedOption | None, hotfix: RankedOption
 ) -> RankedOption:
-    """Follow the decision matrix if it recommends exactly one of the two options, otherwise choose the faster.
+    """Choose between the best rollback, if there is one, and a hotfix. A hotfix without an estimate always loses.
 
-    If only one meets the deadline, it wins regardless of the matrix. A hotfix without an estimate never beats a
-    rollback.
+    Prefer, in order: the only one that meets the deadline, the decision matrix's sole recommendation (in `judgement`),
+    the hotfix if the rollback always loses data or has no estimate, and finally the faster one.
     """
     if rollback is None:
         return hotfix
@@ -169,7 +175,7 @@ def _choose_rollback_or_hotfix(
     if hotfix.in_time and not rollback.in_time:
         return hotfix
 
-    if judgement.recommendations == {Recommendation.THIS}:  # THIS is the rule's own rollback playbook
+    if judgement.recommendations == {Recommendation.THIS}:  # "roll back with the playbook that defines this rule"
         return rollback
     if judgement.recommendations == {Recommendation.HOTFIX}:
         return hotfix
@@ -186,7 +192,10 @@ def _explain_recommendation(
     judgement: Assessment,
     minutes_left: int,
 ) -> str:
-    """Return the deciding time estimates, preceded by the matrix's choice if they alone do not explain it."""
+    """Explain the recommendation by comparing the hotfix and rollback estimates with the recovery time objective.
+
+    If the decision matrix favoured a slower option, say so first.
+    """
     if hotfix.offer.minutes is None:
         hotfix_text = "A fix has no ETA"
     else:

@@ -30,10 +30,10 @@ class Reproposal:
 
 
 def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
-    """Return the proposal that repeats this run, or None if it could not be created."""
+    """Return the values and form URL for proposing this run again, or None if it cannot be proposed again."""
     if rollback.state not in REPROPOSABLE_STATES:
         return None
-    if rollback.kind == "rollback" and rollback.incident.resolved_at:
+    if rollback.kind == "rollback" and rollback.incident.resolved_at:  # only a roll-forward may follow the resolution
         return None
     slug = plan["playbook"]["slug"]
     if _has_reached_target(rollback):
@@ -42,7 +42,7 @@ def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None
         return None
 
     reason = plan.get("chosen_because", "")
-    # The form loads the other fields from the run, because inputs may be too long for a URL.
+    # The form loads the other fields from the run named by `again`, because inputs may be too long for a URL.
     query = {"incident": rollback.incident_id, "kind": rollback.kind, "playbook": slug, "again": rollback.pk}
     url = f"{reverse('rollbacks:new')}?{urlencode(query)}"
     return Reproposal(playbook=slug, target=str(rollback.target_id), inputs=rollback.inputs, reason=reason, url=url)
@@ -58,12 +58,15 @@ def get_form_values(rollback: Rollback) -> dict[str, str]:
 
 
 def _has_reached_target(rollback: Rollback) -> bool:
-    """Return True if the run was to change the release and its target is live, so it cannot be proposed again."""
-    if rollback.target_id == rollback.previous_id:
+    """Return True if the run's target release is already in place, so that there is nothing to propose again."""
+    if rollback.target_id == rollback.previous_id:  # the run was never meant to change the release
         return False
     environment = rollback.environment
-    source = environment.rollback_source(rollback.target) if rollback.kind == "rollback" else environment.live
-    return source == rollback.target
+    # `rollback_source` is normally the live release, but can be an unfinished rollout that still has to be undone.
+    release_to_replace = (
+        environment.rollback_source(rollback.target) if rollback.kind == "rollback" else environment.live
+    )
+    return release_to_replace == rollback.target
 
 
 def format_input(value: object) -> str:

@@ -28,7 +28,10 @@ class SchemaReport:
 
 
 def build_report(environment: Environment, target: Deployment | None) -> SchemaReport:
-    """Assess `target`, or else the default target, or else the latest earlier release. Calls no provider."""
+    """Report whether a rollback target is compatible with the current database schema. Calls no provider.
+
+    Without `target`, use the default rollback target, or else the latest deployment that is not live.
+    """
     candidates = list_targets(environment, query_host=False)
     targets = [candidate.deployment for candidate in candidates if not candidate.is_live]
     default = select_default(candidates)
@@ -41,7 +44,8 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     if target:
         if target not in targets:
             targets.append(target)
-        verdict = assess_target(target, environment.rollback_source(target))
+        replaced_release = environment.rollback_source(target)
+        verdict = assess_target(target, replaced_release)
     exemptions = environment.schema_exemptions.select_related("deployment", "created_by").order_by("created_at")
     return SchemaReport(
         targets=targets,

@@ -134,20 +134,21 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
 
 
 def _predict_action(spec: StepSpec, observations: Sequence[PartObservation]) -> StepPrediction:
-    """Predict a step other than a check, from the observed state of each part that it would change."""
+    """Predict what a non-check step would do. `observations` has the state of each resource that it changes."""
     if spec["kind"] == "human":
         return StepPrediction(expected_action="The run would wait for this manual step to be completed.")
     if spec["kind"] == "gate":
         return StepPrediction(expected_action="The run would wait for approval.")
-    if spec.get("rendered_when_sent"):
+    is_message_step = spec.get("rendered_when_sent")
+    if is_message_step:
         return StepPrediction(expected_action=f"The message above would be sent to {get_executor_name(spec)}.")
 
     lines = []
     read_errors = []
-    for part_name, observation in observations:
+    for resource_name, observation in observations:
         text = observation.summary
-        if part_name and part_name not in text:
-            text = f"{part_name}: {text}"
+        if resource_name and resource_name not in text:
+            text = f"{resource_name}: {text}"
         lines.append((OBSERVATION_MARKS[observation.state], text))
         if observation.state is ObservedState.UNREADABLE:
             read_errors.append(ReadError(observation.summary, observation.cause))
@@ -156,7 +157,7 @@ def _predict_action(spec: StepSpec, observations: Sequence[PartObservation]) -> 
 
 
 def _describe_requests(spec: StepSpec, states: Sequence[ObservedState]) -> str:
-    """Describe the requests that would be sent. Parts already in the desired state need none."""
+    """Describe the provider requests that a step would send. `states` has one entry per resource that it changes."""
     provider_name = get_executor_name(spec)
     pending_count = len(states) - states.count(ObservedState.DESIRED)
     if not pending_count:

@@ -48,6 +48,7 @@ class TriageForm(forms.Form):
     )
 
     def __init__(self, params: Mapping[str, Any], *, matrix: Sequence[MatrixRow], defaults: Symptoms) -> None:
+        """Build the triage questions, with answer ranges that follow the thresholds of the decision matrix's rules."""
         percent_thresholds = get_percent_boundaries(matrix)
         error_thresholds = get_error_rate_boundaries(matrix)
         rule_fix_minutes = [row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes]
@@ -61,7 +62,7 @@ class TriageForm(forms.Form):
             "fix": _select_threshold(fix_thresholds, defaults.fix_minutes),
             "workaround": "yes" if defaults.workaround else UNKNOWN,
         }
-        is_submitted = "wrong" in params  # "wrong" is the symptom field
+        is_submitted = "wrong" in params  # the symptom field ("What is wrong?") is part of every submission
         super().__init__(params if is_submitted else None, initial=initial, auto_id="advice_%s")
 
         symptom_choices = [(str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom]
@@ -76,7 +77,7 @@ class TriageForm(forms.Form):
         }
         for name, choices in choices_by_field.items():
             self.fields[name].choices = choices  # type: ignore[attr-defined]
-        if not error_thresholds:
+        if not error_thresholds:  # no rule depends on the error rate
             del self.fields["error_rate"]
 
     @property
@@ -86,8 +87,9 @@ class TriageForm(forms.Form):
             return self.defaults
         self.is_valid()  # fills `cleaned_data` with the valid answers
         cleaned = self.cleaned_data
+        symptom = Symptom(cleaned["wrong"]) if cleaned.get("wrong") else None  # the answer to "What is wrong?"
         return Symptoms(
-            wrong=Symptom(cleaned["wrong"]) if cleaned.get("wrong") else None,
+            wrong=symptom,
             percent=float(cleaned["percent"]) if cleaned.get("percent") else None,
             fix_minutes=int(cleaned["fix"]) if cleaned.get("fix") else None,
             workaround=cleaned.get("workaround") == "yes",
@@ -108,7 +110,7 @@ class TriageForm(forms.Form):
     def summary(self) -> str:
         """The answers in one line, such as "Errors · more than 50% · no ETA for a fix · no workaround"."""
         selected = dict(self.selected_values)
-        symptom = selected["wrong"]
+        symptom = selected["wrong"]  # the answer to "What is wrong?"
         symptom_text = SYMPTOM_LABELS[Symptom(symptom)] if symptom in list(Symptom) else "Unspecified symptom"
 
         percent = selected["percent"]
@@ -127,9 +129,10 @@ class TriageForm(forms.Form):
 
 
 def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[str, object]:
-    """Return the context of `_suggested_severity.html` for a new incident: the form and the assessed severity.
+    """Return the triage form and the suggested severity for the page on which an incident is declared.
 
-    Rules that are limited to some services count once an environment of one of them is selected.
+    The severity comes from the decision matrix. A rule for specific services applies only after the user has selected
+    an environment of one of those services.
     """
     matrix = get_decision_matrix(person.organisation_id)
     if any(row.services for row in matrix):

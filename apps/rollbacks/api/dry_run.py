@@ -66,7 +66,10 @@ def create_dry_run(request: Request, slug: str, number: str, query: Query[DryRun
 def _simulate(
     request: Request, slug: str, number: str, query: DryRunQuery, *, runs_custom_reads: bool
 ) -> DryRunResponse:
-    """Dry-run the revision against the query's incident or, without one, in the query's environment."""
+    """Dry-run a playbook revision against the query's incident or, without one, in the query's environment.
+
+    `runs_custom_reads` also runs provider checks that come from a draft or an input, which a GET request must not do.
+    """
     actor = rest_api.require_person(request)
     revision = get_revision_or_404(request, slug, number)
     permissions.may_edit(actor, revision).raise_if_denied()
@@ -87,6 +90,7 @@ def _simulate(
             runs_custom_reads=runs_custom_reads,
         )
         return DryRunResponse.from_dry_run(simulation)
+
     incidents = Incident.objects.select_related("environment__service", "environment__live", "service")
     incident = rest_api.resolve_reference(incidents, request, "incident", pk=query.incident)
     environment = resolve_selected_environment(request, incident, query.service, query.environment)

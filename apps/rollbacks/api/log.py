@@ -94,13 +94,15 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
 
 
 def _serialize_run_row(rollback: Any) -> RollbackLogRow:
+    """Return the log row for one run from `get_log_queryset`. A member of a group reports the group's duration."""
     duration = ""
     finished_at = rollback.group_or_self.finished_at
     approved_at = rollback.group_or_self.approved_at
     if finished_at and approved_at and approved_at <= finished_at:  # unless the clock was set back
         duration = str(round((finished_at - approved_at).total_seconds()))
 
-    incident_label = get_label(rollback.incident, parse_visibility_key(rollback.viewer_key))
+    viewer_visibility = parse_visibility_key(rollback.viewer_key)
+    incident_label = get_label(rollback.incident, viewer_visibility)  # redacted if the viewer may not see it
     data_loss = "; ".join(get_losses(rollback))
     if not data_loss:
         # "none" means that the plan warned of data loss, but the run caused none.

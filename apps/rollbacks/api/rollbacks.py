@@ -137,8 +137,9 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     environment = resolve_selected_environment(request, incident, body.service, body.environment)
     may_propose(person, environment).raise_if_denied()
 
-    environment = host_polling.poll_now(environment)
-    target = proposals.select_target(scope.focus_on(incident, environment), revision, body.target)
+    environment = host_polling.poll_now(environment)  # refresh the live release before choosing a target
+    incident_in_environment = scope.focus_on(incident, environment)
+    target = proposals.select_target(incident_in_environment, revision, body.target)
     proposal_input, draft = proposals.prepare(
         incident,
         by=person,
@@ -152,6 +153,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     def commit() -> Status[RollbackResponse]:
         """Store the proposal. `idempotent_after_reading` calls this once the provider reads above are done."""
         rollback = proposals.propose(proposal_input, draft)
+        # Without other approvers, a run that changes production or loses data still needs the requester's approval.
         if draft.policy_decision.needs_no_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
             _start_self_approved(request, rollback, body)
         return Status(201, build_response(request, rollback))
@@ -317,9 +319,9 @@ def find_rollback_for_write(request: Request, id: str) -> Rollback:
 
 
 def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback) -> None:
-    """Start a run that needs no other approver.
+    """Start a run that needs no other approver, by casting the requester's own approval.
 
-    Raises the same errors as an approval, listing everything that is missing. The proposal is then not saved.
+    Raises ForbiddenError or InvalidInputError if that approval is refused, which also discards the proposal.
     """
     rule_explanation = rollback.approval_request.rule["because"]
     explanation = f"{rule_explanation} Proposing this plan also starts the run"
@@ -336,7 +338,8 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
         commands.submit_ballot(rollback, ballot, by=rest_api.require_person(request))
     except InvalidInputError as error:
         details = dict(error.extra)
-        if "required" in details:  # the texts of the data losses and risks that must be accepted
+        if "required" in details:
+            # "required" lists both the data losses and the risks to accept. Report the losses separately.
             losses = [text for text in details["required"] if text not in details["risks"]]
             details["code"] = "loss_not_accepted" if losses else "risk_not_accepted"
             details["losses"] = losses

@@ -71,6 +71,7 @@ def create_state_check(request: Request, id: str, position: str) -> Callable[[],
     rollback = find_internal_rollback(request, id)
     step = _get_step(rollback, position)
     readings = [StepReading.model_validate(reading) for reading in diagnosis.fetch_readings(rollback, step)]
+    # The decorator runs the provider read above outside a transaction, and expects a callable for the response.
     return lambda: Status(201, StepReadingsResponse(items=readings))
 
 
@@ -149,6 +150,7 @@ def mark_step_done(
 def _build_accepted_response(
     request: Request, rollback: Rollback, outcome: ApprovalRequest | Step
 ) -> Status[RollbackResponse]:
+    """Return 202 with the rollback, and with the approval request's ID if the action still needs approval."""
     approval = outcome.pk if isinstance(outcome, ApprovalRequest) else None
     return Status(202, build_response(request, rollback, approval=approval))
 

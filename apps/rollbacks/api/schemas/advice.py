@@ -60,12 +60,13 @@ class AdviceSeverity(ResponseSchema):
 
     @classmethod
     def from_advice(cls, advice: IncidentAdvice) -> Self:
-        judgement = advice.judgement
+        judgement = advice.judgement  # the result of applying the decision matrix to the incident
         return cls(
             current=advice.incident.severity,
             recommended=judgement.severity or None,
             rule=AdviceMatrixRow.from_row(judgement.deciding_row) if judgement.deciding_row else None,
             respond_minutes=judgement.respond_minutes,
+            # When two rules disagree, the stricter severity wins. List the rules that lost.
             conflicts=[AdviceMatrixRow.from_row(conflict.milder) for conflict in judgement.conflicts],
             overruled=[AdviceMatrixRow.from_row(row) for row in judgement.overruled],
         )

@@ -88,6 +88,7 @@ class DryRunResponse(ResponseSchema):
             expected_seconds=dry_run.estimated_duration.total_seconds(),
             findings=[PlanFinding.model_validate(finding) for finding in dry_run.findings],
             issues=[DryRunIssue.model_validate(issue) for issue in dry_run.issues],
+            # Each row describes a step, with its StepPrediction under "foreseen".
             steps=[DryRunStep.from_prediction(row["position"], row["name"], row["foreseen"]) for row in dry_run.rows],
             actual_rollback=DryRunActualRollback.find_for(dry_run),
         )

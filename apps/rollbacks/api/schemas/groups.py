@@ -130,9 +130,9 @@ class RollbackGroupApprovals(AliasedSchema):
         pending = [request for request in requests if request.state == "open" and not is_satisfied(request)]
         missing_roles = []
         for request in pending:
-            for slot in list_open_slots(request):
+            for slot in list_open_slots(request):  # a slot is one required vote, which any of its roles may cast
                 missing_roles.append("|".join(slot.roles) or "anybody")
-        # A request without approver slots needs only a confirmation.
+        # A request that requires no votes stays pending until someone confirms it.
         needs_confirmation = any(not request.slots.all() for request in pending)
         return cls(
             votes=sorted(votes, key=lambda vote: vote.at),

@@ -83,7 +83,7 @@ class FailureAttemptGroup(ResponseSchema):
             status=group.latest.status,
             count=len(group.attempts),
             first_at=group.started_at,
-            last_at=group.latest.intended_at,
+            last_at=group.latest.intended_at,  # when the attempt was stored, just before it was sent
         )
 
 
@@ -116,7 +116,8 @@ class RollbackFailureSummary(ResponseSchema):
 
     @classmethod
     def from_summary(cls, summary: FailureSummary, rollback: Rollback) -> Self:
-        options = list_options(rollback, summary.step, None) if rollback.state == RollbackState.NEEDS_OPERATOR else []
+        needs_operator = rollback.state == RollbackState.NEEDS_OPERATOR
+        options = list_options(rollback, summary.step, person=None) if needs_operator else []
         positions_by_effect = {
             effect.value: [change.position for change in summary.changes if change.effect == effect]
             for effect in Effect

@@ -234,11 +234,11 @@ class RollbackResponse(RollbackBase):
             destructive_previews=PlanDestructivePreview.list_for(plan),
             steps=[RollbackStep.from_model(step, jobs.get(step.position)) for step in steps],
             unavailable_runners=[RollbackUnavailableRunner.from_runner(runner) for runner in awaited_runners],
-            left_out=plan.get("left_out", []),
+            left_out=plan.get("left_out", []),  # playbook steps that the plan omits
             verification=[RollbackFollowUpStage.from_model(stage) for stage in rollback.stages.all()],
             active_toggles=[RollbackActiveToggle.model_validate(toggle) for toggle in toggles],
             uninterruptible_notice=get_uninterruptible_notice(steps, plan),
-            ahead=RollbackAhead.find_for(rollback),
+            ahead=RollbackAhead.find_for(rollback),  # the run that this one is queued behind
             propose_again=RollbackReproposal.from_reproposal(reproposal) if reproposal else None,
             fallback=RollbackFallback.from_fallback(fallback) if fallback else None,
             steps_by_outcome=RollbackStepsByOutcome.model_validate(summarise_effects(steps)),
@@ -246,5 +246,5 @@ class RollbackResponse(RollbackBase):
             compensated=[step.position for step in steps if step.compensated],
             approvals=ApprovalStatus.from_model(rollback.approval_request),
             timings=RollbackTimings.model_validate(rollback),
-            approval=approval,
+            approval=approval,  # the approval request, if any, for the action that the caller has just requested
         )

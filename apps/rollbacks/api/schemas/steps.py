@@ -86,7 +86,7 @@ class RollbackStep(ResponseSchema):
 
     @classmethod
     def from_model(cls, step: Step, jobs: StepJobs | None) -> Self:
-        counts = serialize_counts(step.baseline) if step.kind == "check" else []
+        row_counts = serialize_counts(step.baseline) if step.kind == "check" else []
         return cls(
             position=step.position,
             name=step.name,
@@ -100,7 +100,7 @@ class RollbackStep(ResponseSchema):
             started_at=step.started_at,
             finished_at=step.finished_at,
             indicators=step.indicators,
-            counts=cast(list[StepRowCount], counts),
+            counts=cast(list[StepRowCount], row_counts),
             approval_state=step.agreement,
             approval=step.approval_request_id,
             attempts=[StepAttempt.model_validate(attempt) for attempt in step.attempts.all()],
