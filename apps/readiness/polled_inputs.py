@@ -45,9 +45,9 @@ def get_due_rows() -> QuerySet[EnvironmentReadiness]:
 
 
 def compare_inputs() -> int:
-    """Request a recheck wherever a polled fact has changed, and return how many were requested.
+    """Request a readiness recheck of each environment whose polled state, such as its live release, has changed.
 
-    All rows are compared as soon as one is due, so that they become due together again.
+    Return how many were requested. If any row is due, all are compared, so that later comparisons share one batch.
     """
     if not get_due_rows().exists():
         return 0
@@ -62,16 +62,16 @@ def _get_monitored_rows() -> QuerySet[EnvironmentReadiness]:
 
 @transaction.atomic
 def _compare_rows(row_ids: Sequence[UUID]) -> list[UUID]:
-    """Request a recheck of the changed rows that have no urgent one pending, and return their IDs. Skips locked rows.
+    """Request an urgent recheck of the readiness rows whose inputs changed since their last check. Return their IDs.
 
-    A changed row keeps its old `inputs_checked_at`, so its result turns unknown within five minutes even if the
-    recheck is delayed.
+    Inputs are polled facts such as the live release. Locked rows and those with an urgent request are skipped.
     """
     rows = EnvironmentReadiness.objects.filter(pk__in=row_ids)
     unlocked = rows.select_for_update(of=("self",), no_key=True, skip_locked=True)
     comparisons = list(annotate_current_hash(unlocked).values_list("pk", "inputs_hash", "current_hash", named=True))
     unchanged_ids = [row.pk for row in comparisons if row.inputs_hash == row.current_hash]
     changed_ids = [row.pk for row in comparisons if row.inputs_hash != row.current_hash]
+    # Changed rows keep their old timestamp, so their result expires within five minutes even if the recheck is late.
     EnvironmentReadiness.objects.filter(pk__in=unchanged_ids).update(inputs_checked_at=Now())
 
     has_no_urgent_request = Q(first_requested_at=None) | Q(is_urgent=False)
@@ -90,7 +90,7 @@ def _build_hash() -> _JsonHash:
     is_runner_online = Q(connection__runner__last_seen_at__gt=Now() - RUNNER_OFFLINE_AFTER)
     connection_facts = JSONObject(
         id=F("connection"),
-        check_ok=Coalesce("connection__check_ok", True),  # a first check that passes is no change
+        check_ok=Coalesce("connection__check_ok", True),  # unchecked counts as OK, so a first pass changes nothing
         is_runner_online=ExpressionWrapper(is_runner_online, BooleanField()),
         runner_inventory=F("connection__runner__inventory"),
     )
@@ -98,6 +98,7 @@ def _build_hash() -> _JsonHash:
     facts = JSONObject(
         live=F("environment__live"),
         desired=F("environment__desired"),
+        # Comparing with "" tests that the text is not empty.
         is_stuck=GreaterThan(F("environment__stuck_reason"), ""),
         has_host_error=GreaterThan(KeyTextTransform("problem", "environment__host_report"), ""),
         connections=ArraySubquery(links.values(facts=connection_facts)),

@@ -66,11 +66,12 @@ def get_budget(provider_slug: str) -> Budget:
 def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
     """Count a check against the account's budget, or return False if it has to wait for the next window."""
     budget = get_budget(account.provider)
-    # Part of the budget is reserved for urgent checks.
+    # A check that is not urgent must leave part of the budget for those that are.
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
     key = f"readiness-budget:{account.organisation_id}:{account.provider}"
     if attempt_counter.get_count(key) >= budget.check_count - reserved_count:
         return False
+    # Windows are aligned to the Unix epoch, and the counter expires when the current one ends.
     elapsed_seconds = timezone.now().timestamp() % budget.window_seconds
     rest_of_window = timedelta(seconds=budget.window_seconds - elapsed_seconds)
     spent_count = attempt_counter.increment(key, rest_of_window)
@@ -85,12 +86,12 @@ def back_off_if_limited(context: CheckContext) -> None:
 
 
 def _was_rate_limited(context: CheckContext, link: EnvironmentConnection) -> bool:
-    """Return whether the host report, the connection check or planning hit this connection's rate limit."""
+    """Return whether any provider request made during this readiness check hit the connection's rate limit."""
     connection = link.connection
     categories: list[ErrorCategory | None] = []
     if link.role == "hosting" and context.host_report:
         categories.append(context.host_report.error_category)
-    was_just_checked = connection.checked_at and connection.checked_at >= context.now
+    was_just_checked = connection.checked_at and connection.checked_at >= context.now  # `now` is when this check began
     if was_just_checked:
         categories += [finding.category for finding in parse_findings(connection.findings)]
     failed_reads = context.plan.failed_reads if context.plan else ()

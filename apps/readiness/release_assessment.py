@@ -44,42 +44,49 @@ class RollbackAssessment:
 def assess_release(
     environment: Environment, resolution: Resolution, internal_visibility: Visibility
 ) -> RollbackAssessment:
-    """Return the warnings and, if the environment requires readiness, the reason that blocks the release.
+    """Assess whether the release that `resolution` identifies could be rolled back after being deployed here.
 
-    A first release is never blocked, and neither is a return to a release that has served the environment.
+    Failures block the deployment if the environment requires rollback readiness, and are only warnings otherwise. An
+    environment's first release is never blocked, and neither is one that has been live there before.
     """
     name = resolution.name
     if environment.live is None:
         warning = f"{name} could not be rolled back, because no release is known to be live in {environment.name}."
         return RollbackAssessment(ReadinessState.NOT_READY, warnings=(warning,))
-    is_return = promotion.is_return(environment, resolution)
-    is_live = is_return and environment.live in resolution.matches
+
+    was_live_before = promotion.is_return(environment, resolution)
+    is_live = was_live_before and environment.live in resolution.matches
     target = _select_target(environment, is_live=is_live)
     readiness = current.get_readiness(environment, internal_visibility)
     problems = _list_problems(readiness, environment.live, target, is_live=is_live)
-    failures = _describe(problems, ReadinessState.NOT_READY, f"{name} could not be rolled back.")
+
+    failure_messages = _describe(problems, ReadinessState.NOT_READY, f"{name} could not be rolled back.")
     warnings = _describe(problems, ReadinessState.AT_RISK, f"A rollback of {name} would be at risk.")
-    if target and not is_return:
+    if target and not was_live_before:
         migration_risk = _find_migration_risk(resolution, target)
         if migration_risk:
             problems.append(migration_risk)
-            failures.append(f"{name} could not be rolled back safely. {migration_risk.message}")
+            failure_messages.append(f"{name} could not be rolled back safely. {migration_risk.message}")
     if readiness.unknown_reason and environment.requires_rollback_readiness:
         warnings.append(f"It is unknown whether {name} could be rolled back. {readiness.unknown_reason.label}")
 
     target_version = target.version if target else None
     assessment = RollbackAssessment(_get_state(problems, readiness), target_version)
-    must_be_ready = environment.requires_rollback_readiness and not is_return
-    if failures and must_be_ready:
-        return _enforce(environment, assessment, failures, warnings)
-    return replace(assessment, warnings=(*failures, *warnings))
+    must_be_ready = environment.requires_rollback_readiness and not was_live_before
+    if failure_messages and must_be_ready:
+        return _enforce(environment, assessment, failure_messages, warnings)
+    return replace(assessment, warnings=(*failure_messages, *warnings))
 
 
 def _list_problems(
     readiness: current.Readiness, live: Deployment, target: Deployment | None, *, is_live: bool
 ) -> list[CheckResult]:
-    """Return the problems of a rollback to `target`. `is_live` means that the assessed release is already live."""
+    """Return what would hinder rolling a release back to `target`, based on the environment's stored checks.
+
+    `live` is the deployment that is live today. `is_live` means that it is itself the release being assessed.
+    """
     check_names = {check.name for check in readiness.checks}
+    # The target check is left out if the playbook does not switch releases.
     playbook_needs_no_target = bool(check_names) and CheckName.TARGET not in check_names
     if playbook_needs_no_target:
         return readiness.problems
@@ -91,7 +98,7 @@ def _list_problems(
     # The live release will become the target, so the stored results about today's target do not apply.
     problems = [problem for problem in readiness.problems if problem.name not in TARGET_CHECKS]
     if any(_is_missing_target(problem) for problem in readiness.problems):
-        problems.append(NOT_PLANNED)
+        problems.append(NOT_PLANNED)  # with no target so far, the playbook could not be checked
     if live.image_report and live.image_report.state in RISKY_IMAGE_STATES:
         problems.append(CheckResult(CheckName.IMAGES, ReadinessState.AT_RISK, live.image_report.summary))
     return problems
@@ -108,9 +115,9 @@ def _get_state(problems: Sequence[CheckResult], readiness: current.Readiness) ->
 
 
 def _select_target(environment: Environment, *, is_live: bool) -> Deployment | None:
-    """Return the default rollback target for when the assessed release is live.
+    """Return the deployment that a rollback would go back to once the release being assessed is live.
 
-    Unless it is live already (`is_live`), it replaces today's live release, which then becomes a candidate.
+    `is_live` means that it already is. Otherwise it will replace today's live release, which becomes a possible target.
     """
     targets = candidates.list_targets(environment, query_host=False)
     if not is_live:
@@ -120,15 +127,17 @@ def _select_target(environment: Environment, *, is_live: bool) -> Deployment | N
 
 
 def _as_replaced(live: Target) -> Target:
-    """Return the live release as the candidate that it becomes when it stops running."""
+    """Return the live release as it would look as a rollback target after a new release has replaced it."""
     availability = live.availability
     image_report = live.deployment.image_report
     if image_report and image_report.state == ImageState.MISSING_BUT_RUNNING:
-        availability = replace(availability, usable=False)
+        availability = replace(availability, usable=False)  # its image is gone, so it cannot be started again
+    # Going back to it will then change the code, not only the configuration.
     return replace(live, is_live=False, is_configuration_only=False, availability=availability)
 
 
 def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:
+    """Report that there is no rollback target. `live` is a candidate unless it is the assessed release (`is_live`)."""
     message = "No earlier release qualifies as a rollback target."
     if not is_live:
         message = f"Neither the live release, {live.version}, nor an earlier one qualifies as a rollback target."
@@ -136,9 +145,9 @@ def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:
 
 
 def _find_migration_risk(resolution: Resolution, target: Deployment) -> CheckResult | None:
-    """Return an at-risk result if the release has non-additive migrations that the target lacks.
+    """Return an at-risk result if the release has destructive migrations that the rollback `target` predates.
 
-    Migrations are known only if the release has been registered, in any environment.
+    The migrations come from `resolution.matches`, the release's registered deployments in any environment.
     """
     applied_ids = {migration["id"] for migration in target.migrations}
     declared = [migration for deployment in resolution.matches for migration in deployment.migrations]

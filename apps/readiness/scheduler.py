@@ -101,6 +101,7 @@ def run_due_checks() -> int:
             break
         dispatcher.pause()
         finished = dispatcher.pop_finished()
+        # Re-raise each thread's exception, so that `process_each` reports it without stopping the loop.
         process_each(finished, _raise_if_failed, key=lambda run: run.check.environment_id, lease=LEASE)
     return dispatcher.started_count
 
@@ -127,12 +128,12 @@ class Dispatcher:
         return self.has_just_started
 
     def pause(self) -> None:
-        """Wait until another check may be able to start."""
+        """Wait briefly after starting a check. Otherwise wait until a running one ends or it is time to poll again."""
         if self.has_just_started:
             time.sleep(CHECK_SPACING_SECONDS)
         else:
-            release_connection()
-            wait([run.future for run in self.running], QUEUE_POLL_SECONDS, FIRST_COMPLETED)
+            release_connection()  # do not hold a pooled database connection while idle
+            wait([run.future for run in self.running], timeout=QUEUE_POLL_SECONDS, return_when=FIRST_COMPLETED)
 
     def pop_finished(self) -> list[StartedCheck]:
         """Return the checks that have ended, and free their capacity."""
@@ -141,21 +142,22 @@ class Dispatcher:
         return finished
 
     def _list_candidates(self) -> list[DueCheck]:
-        """Return the first due check of each account. One query."""
+        """Return the most pressing due check of each hosting account (an organisation and provider). One query."""
         if len(self.running) >= MAX_CONCURRENT_CHECKS:
             return []
+        # Checks with the same exclusion key share a runner or hosting connection, and must not run at the same time.
         busy_keys = [run.check.exclusion_key for run in self.running]
         rows = get_due_rows().annotate(
             provider=_build_provider_expression(),
             exclusion_key=_build_exclusion_key_expression(),
             priority=Case(
                 When(is_urgent=True, then=Priority.URGENT.value),
-                When(first_requested_at=None, then=Priority.ROUTINE.value),
-                default=Priority.BULK.value,
+                When(first_requested_at=None, then=Priority.ROUTINE.value),  # no one requested it
+                default=Priority.BULK.value,  # requested after a change that affects many environments
             ),
         )
         rows = rows.exclude(exclusion_key__in=busy_keys)
-        if time.monotonic() < self.next_routine_at:
+        if time.monotonic() < self.next_routine_at:  # routine checks are spaced out
             rows = rows.exclude(priority=Priority.ROUTINE.value)
 
         rows = rows.order_by("organisation_id", "provider", "priority", "due_at")
@@ -183,13 +185,14 @@ class Dispatcher:
         return TurnOrder(check.priority, organisation_turn, self.last_turn_by_account.get(check.account, 0))
 
     def _try_start(self, check: DueCheck) -> bool:
-        """Claim the check, run it in a thread and record whose turn it was. Return False if it cannot be claimed."""
+        """Claim the check and run it in a thread. Return False if it cannot be claimed."""
         lease_expires_at = _claim(check)
         if lease_expires_at is None:
             return False
         future = start_thread(partial(_run, check, lease_expires_at), name="readiness")
         self.running.append(StartedCheck(check, future))
         self.started_count += 1
+        # For fairness, the organisation and account whose last check started longest ago go first next time.
         self.last_turn_by_organisation[check.account.organisation_id] = self.started_count
         self.last_turn_by_account[check.account] = self.started_count
         if check.priority is Priority.ROUTINE:
@@ -233,16 +236,16 @@ def _claim(check: DueCheck) -> datetime | None:
 
 
 def _advance_throttle(throttled_until: datetime | None, provider: str, now: datetime) -> datetime:
-    """Charge one check to an environment's token bucket, and return the earliest time of its next check.
+    """Return the earliest time of an environment's next check, given that one starts now.
 
-    The bucket is stored as a timestamp: the further `throttled_until` is in the past, the more credit it holds.
+    Each check moves `throttled_until` forward by its cost in time. While the result is still in the past, further
+    checks may start at once. An idle environment can save up at most `THROTTLE_WINDOW` for such a burst.
     """
     polling_time = POLLS_PER_CHECK * get_min_interval(provider)
     cost = min(max(polling_time, MIN_CHECK_COST), MAX_CHECK_COST)
-    full_bucket_at = now - THROTTLE_WINDOW + cost  # caps the credit at one window of checks
-    if throttled_until is None:
-        return full_bucket_at + cost
-    return max(throttled_until, full_bucket_at) + cost
+    earliest_base = now - THROTTLE_WINDOW + cost  # from here, exactly one window's worth of checks can start now
+    base = earliest_base if throttled_until is None else max(throttled_until, earliest_base)
+    return base + cost
 
 
 def _run(check: DueCheck, lease_expires_at: datetime) -> None:

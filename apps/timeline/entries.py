@@ -38,8 +38,8 @@ def exclude_replaced(events: EventQuerySet) -> EventQuerySet:
 
 def paginate_events(request: HttpRequest, events: EventQuerySet, serialize: Callable[[Event], ItemT]) -> Page[ItemT]:
     """Return a page, oldest first, after sequence number `?after=`. Raises `InvalidInputError`."""
-    after = parse_int_param(request, "after", 0, MAX_SEQ)
-    limit = parse_int_param(request, "limit", DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, minimum=1)
+    after = parse_int_param(request, "after", default=0, maximum=MAX_SEQ)
+    limit = parse_int_param(request, "limit", default=DEFAULT_PAGE_SIZE, maximum=MAX_PAGE_SIZE, minimum=1)
     fetched_events = list(events.after(after)[: limit + 1])  # an extra row shows that there is a next page
     page_events = fetched_events[:limit]
     next_cursor = str(page_events[-1].seq) if len(fetched_events) > limit else None

@@ -27,11 +27,13 @@ class Audience:
     """An organisation's possible recipients, loaded once for any number of problems."""
 
     def __init__(self, organisation_id: UUID) -> None:
+        """Load the people and chats that may be notified of the organisation's readiness problems."""
         self.organisation_id = organisation_id
         self.administrators = list_administrators(organisation_id)
         self.on_call = [duty.person for duty in schedule.list_on_call(organisation_id)]
 
         runners = get_runners_in_use().filter(organisation_id=organisation_id)
+        # The `cause` values that mark a problem as the outage of one of these runners.
         self.runner_causes = {get_runner_cause(runner) for runner in runners}
 
         links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=CHAT_ROLE)
@@ -52,10 +54,11 @@ class Audience:
         return [recipient for recipient in dict.fromkeys(candidates) if self.may_see(recipient, environment)]
 
     def gets_outage_message(self, recipient: Recipient, cause: str) -> bool:
-        """Return True if the cause is a runner outage, which `runner_outages` reports to this recipient."""
+        """Return True if `cause` is a runner outage that this recipient already hears about in a separate message."""
         if cause not in self.runner_causes:
             return False
-        return isinstance(recipient, Connection) or recipient in self.administrators
+        is_chat = isinstance(recipient, Connection)
+        return is_chat or recipient in self.administrators
 
     def find_recipient(self, recipient_id: UUID) -> Recipient | None:
         """Return an earlier recipient, unless it can no longer be notified."""

@@ -17,10 +17,9 @@ TIME_CRITICAL_CHECKS = (CheckName.CREDENTIALS, CheckName.SCHEMA)
 
 
 def track_problems(check: StoredCheck) -> None:
-    """Update the environment's problems, and schedule the check that could confirm a change.
+    """Update an environment's stored problems, one per cause, from its latest readiness check.
 
-    An environment's first check is its baseline, so that an upgrade or an unfinished setup notifies only of
-    time-critical problems.
+    A problem is notified only once its new state has persisted, so this may schedule another check to confirm it.
     """
     stored_problems = Problem.objects.filter(environment=check.environment).order_by("pk").select_for_update()
     problems = {problem.cause: problem for problem in stored_problems}
@@ -29,6 +28,7 @@ def track_problems(check: StoredCheck) -> None:
         if cause not in problems:
             problems[cause] = _build_problem(check, result)
         _apply_result(problems[cause], result, check.checked_at)
+
     failing_problems = [problems[cause] for cause in failures]
     absent_problems = [problem for problem in problems.values() if problem.cause not in failures]
     # An absent problem does not count as passing while another failure may be hiding it.
@@ -51,7 +51,11 @@ def _get_failures_by_cause(results: Sequence[CheckResult]) -> dict[str, CheckRes
 
 
 def _build_problem(check: StoredCheck, result: CheckResult) -> Problem:
-    """Build an unsaved problem. One in the first check's baseline starts as confirmed, so it is not notified."""
+    """Build an unsaved problem. Notifications are sent when its `confirmed_state` changes.
+
+    A problem found by an environment's first check starts as confirmed, unless it is time-critical. That keeps an
+    upgrade or an unfinished setup from notifying of every existing problem.
+    """
     is_time_critical = result.name in TIME_CRITICAL_CHECKS and result.state != ReadinessState.UNKNOWN
     is_baseline = check.is_first and not is_time_critical
     return Problem(
@@ -86,11 +90,15 @@ def _is_masked(problem: Problem, check: StoredCheck, problems: Mapping[str, Prob
 
 
 def _confirm_or_schedule(problem: Problem, check: StoredCheck) -> None:
-    """Confirm a state change that has lasted long enough, or schedule the check that could. The caller saves."""
+    """Mark a problem for notification once its new state has persisted, or schedule a check for that time.
+
+    `state` is the latest result, and `confirmed_state` is the last one that persisted. The caller saves the problem.
+    """
     delay = UNKNOWN_CONFIRMATION_DELAY if problem.state == ReadinessState.UNKNOWN else CONFIRMATION_DELAY
     confirms_at = problem.state_since + delay
-    if problem.is_over:
-        problem.needs_notification = True  # even an unconfirmed problem may have been named in a notification
+    if problem.is_over:  # both states are READY
+        # Its resolution may need announcing, because a notification can name a problem before it is confirmed.
+        problem.needs_notification = True
     elif problem.state == problem.confirmed_state:
         return
     elif confirms_at <= check.checked_at:

@@ -57,9 +57,10 @@ def build_signed_line(payload: dict[str, object], key: SigningKey) -> bytes:
 
 
 def parse_anchor(line: bytes, line_number: int = 0) -> Anchor:
-    """Parse a line. Raises ValueError if it is not an anchor."""
+    """Parse a line of the anchor file, a signed checkpoint of the audit log. Raises ValueError if it is invalid."""
     payload = json.loads(line)
-    if not isinstance(payload, dict) or set(payload) != {*FIELD_TYPES, "previous"}:
+    expected_keys = {*FIELD_TYPES, "previous"}  # "previous" has no fixed type, because it is null in the first anchor
+    if not isinstance(payload, dict) or set(payload) != expected_keys:
         raise ValueError("not an anchor")
     if any(type(payload[name]) is not expected_type for name, expected_type in FIELD_TYPES.items()):
         raise ValueError("not an anchor")

@@ -83,7 +83,7 @@ def _lock_and_deliver(url: str, post: PostFunction) -> int:
 
 
 def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
-    """Post pending lines in order, saving progress after each one."""
+    """Post the anchor file's undelivered lines to the webhook, saving progress after each. Return how many."""
     delivered = 0
     for line in _read_pending_lines(state):
         try:
@@ -92,8 +92,8 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
             _record_failure(url, state, str(error))
             return delivered
         state.offset += len(line + b"\n")
-        state.digest = hashlib.sha256(line).hexdigest()
-        state.taken_at = format_timestamp(timezone.now())
+        state.digest = hashlib.sha256(line).hexdigest()  # lets the next run detect a replaced file
+        state.taken_at = format_timestamp(timezone.now())  # the time of the last delivery
         # Clear the last error and its start time.
         state.trouble = ""
         state.since = ""

@@ -54,6 +54,7 @@ def write_due_anchors(urgent_kinds: Collection[str] = ()) -> int:
 
 
 def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
+    """Append a signed checkpoint (anchor) for each organisation whose audit log is due one. Return how many."""
     key = get_active_key()
     with _open_locked(path) as fd:
         if fd is None:  # another worker holds the lock
@@ -62,8 +63,8 @@ def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
         now = database_now()
         build_anchor = partial(_build_anchor_if_due, index=index, now=now, key=key, urgent_kinds=urgent_kinds)
         heads = ChainHead.objects.filter(seq__gt=0).select_related("organisation").order_by("organisation_id")
-        new_lines = process_each(list(heads.only("seq", "hash", "organisation__slug")), build_anchor)
-        due_lines = list(filter(None, new_lines))
+        lines_or_none = process_each(list(heads.only("seq", "hash", "organisation__slug")), build_anchor)
+        due_lines = [line for line in lines_or_none if line]
         _append_lines(path, fd, due_lines)
         return len(due_lines)
 
@@ -79,7 +80,7 @@ def _build_anchor_if_due(
         if is_unchanged or not _is_due(last_anchor, now, urgent_kinds):
             return None
         _log_if_rewritten(head, last_anchor)
-        if head.seq <= last_anchor.seq:  # anchors must increase, also after the chain was shortened
+        if head.seq <= last_anchor.seq:  # the log was shortened or rewritten, but anchor numbers must keep increasing
             return None
     payload = {
         "organisation": str(head.organisation_id),
@@ -93,6 +94,7 @@ def _build_anchor_if_due(
 
 
 def _is_due(last_anchor: Anchor, now: datetime, urgent_kinds: Collection[str]) -> bool:
+    """Return True if the last anchor is old enough to need a successor, or an urgent event was recorded since."""
     age = now - datetime.fromisoformat(last_anchor.at)
     if abs(age.total_seconds()) >= ANCHOR_INTERVAL_SECONDS:  # negative if the clock was set back
         return True
@@ -101,7 +103,7 @@ def _is_due(last_anchor: Anchor, now: datetime, urgent_kinds: Collection[str]) -
 
 
 def _log_if_rewritten(head: ChainHead, last_anchor: Anchor) -> None:
-    """Log an error, once, if the chain no longer contains its last anchor. The evidence stays in the file."""
+    """Log an error, once, if the audit log no longer matches `last_anchor`, its latest signed checkpoint."""
     mismatch = (last_anchor.organisation, last_anchor.seq, head.seq)
     if matches_chain(last_anchor) or mismatch in _reported_mismatches:
         return
@@ -150,8 +152,9 @@ def matches_chain(anchor: Anchor) -> bool:
 @contextlib.contextmanager
 def _open_locked(path: Path) -> Iterator[int | None]:
     """Yield an append-mode descriptor under an exclusive lock, or None if another worker holds the lock."""
+    # Create only the default folder. A custom path may be a mount point, which must not be created if it is missing.
     if path.parent == settings.ANCHOR_FOLDER:
-        path.parent.mkdir(parents=True, exist_ok=True)  # never create an operator's mount point
+        path.parent.mkdir(parents=True, exist_ok=True)
     fd = os.open(path, os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
     try:
         yield fd if try_lock(fd) else None
@@ -170,10 +173,10 @@ def _refresh_index(path: Path, fd: int) -> AnchorIndex:
     while chunk := _read_complete_lines(fd, index.offset):
         for line in chunk.splitlines(keepends=True):
             index.offset += len(line)
-            with contextlib.suppress(ValueError):  # `audit verify` reports it
+            with contextlib.suppress(ValueError):  # skip an invalid line, which the `audit verify` command reports
                 anchor = lines.parse_anchor(line.removesuffix(b"\n"))
                 index.by_organisation[anchor.organisation] = anchor
-    if os.fstat(fd).st_size > index.offset:
+    if os.fstat(fd).st_size > index.offset:  # an interrupted write left a line without its newline
         _truncate_partial_line(fd, index)
     return index
 

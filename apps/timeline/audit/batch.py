@@ -55,7 +55,7 @@ def atomic_batch() -> Iterator[None]:
 
     Queries inside the block do not see the deferred rows. Nothing is written if the block raises.
     """
-    # Not pipelined: an error in a pipeline leaves a connection that cannot be rolled back immediately.
+    # This avoids psycopg's pipeline mode, where an error leaves a connection that cannot be rolled back immediately.
     with transaction.atomic():
         with collect() as batch:
             yield

@@ -46,7 +46,7 @@ class VerificationReport:
 
 
 def verify_all() -> VerificationReport:
-    """Recompute every organisation's hash chain and compare it with its anchors.
+    """Recompute every organisation's audit log hash chain and compare it with its anchors (signed checkpoints).
 
     Raises if the anchor signing key is unusable.
     """
@@ -60,7 +60,7 @@ def verify_all() -> VerificationReport:
         checked_count, fault = verify_chain(organisation_id, organisation_anchors)
         report.records += checked_count
         if count_erasures(organisation_id):
-            report.erased += summarize_erasures(organisation_id).records
+            report.erased += summarize_erasures(organisation_id).records  # entries from which a name was erased
         if fault:
             report.faults.append(_format_fault(fault, checked_count))
             report.broken.append(str(organisation_id))
@@ -79,7 +79,7 @@ def verify_all() -> VerificationReport:
         report.faults.append(
             f"Organisation {missing_id} appears in the anchor file (line {line_number}) but not in the database."
         )
-    report.faults += anchors.errors[:1]  # later ones often follow from the first
+    report.faults += anchors.errors[:1]  # only the anchor file's first error, which often causes the later ones
     report.seconds = round(time.monotonic() - started_at, 1)
     return report
 

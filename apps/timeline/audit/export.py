@@ -86,6 +86,10 @@ def _get_hash_at(organisation: ExportedOrganisation, seq: int) -> bytes:
 def _build_header(
     organisation: ExportedOrganisation, erasure_count: int, entry_count: int, last_hash: bytes
 ) -> dict[str, object]:
+    """Return an audit export's first line. Its "recipe" tells readers how to recompute the hashes."""
+    hash_recipe = HASH_RECIPE
+    if erasure_count:
+        hash_recipe += ERASURE_HASH_RECIPE
     return {
         "format": FORMAT,
         "version": VERSION_WITH_ERASURES if erasure_count else VERSION,
@@ -95,7 +99,7 @@ def _build_header(
         "exported_at": format_timestamp(database_now()),
         "records": entry_count,
         "hash": last_hash.hex(),
-        "recipe": HASH_RECIPE + ERASURE_HASH_RECIPE if erasure_count else HASH_RECIPE,
+        "recipe": hash_recipe,
     }
 
 

@@ -50,14 +50,20 @@ class TransactionPipeline:
         on_success: Callable[[Any], None],
         on_failure: Callable[[], None],
     ) -> None:
-        """Send a transaction that starts with `first_statement` without waiting. Do not call while `error` is set.
+        """Send `first_statement` and then `batch` as one transaction, without waiting for the result.
 
         After the commit, `on_success` receives the row returned by `first_statement`. Otherwise `on_failure` is called.
+        Do not call this while `self.error` is set.
         """
         try:
             pg_connection = self._enter_pipeline()
+            # Separate cursors keep the results of the first statement and of the COMMIT, to be read later.
             pending = PendingTransaction(
-                pg_connection.cursor(), pg_connection.cursor(), batch.on_commit, on_success, on_failure
+                first_cursor=pg_connection.cursor(),
+                commit_cursor=pg_connection.cursor(),
+                on_commit=batch.on_commit,
+                on_success=on_success,
+                on_failure=on_failure,
             )
             self._pending.append(pending)
             pending.commit_cursor.execute("BEGIN")
@@ -67,14 +73,14 @@ class TransactionPipeline:
                     cursor.execute(sql, values)
             pending.commit_cursor.execute("COMMIT")
         except (psycopg.Error, DatabaseError) as error:
-            # `_exit_pipeline` calls back only the transactions that were queued.
+            # `_exit_pipeline` runs the callbacks of those in `_pending`. If this one never got there, report it here.
             was_queued = any(queued.on_failure is on_failure for queued in self._pending)
             if not was_queued:
                 on_failure()
             self._exit_pipeline(_get_root_cause(error))
             return
         has_unsent_data = pg_connection.pgconn.flush()
-        if has_unsent_data:  # the socket buffer is full, and the COMMIT must not stay behind
+        if has_unsent_data:  # the socket buffer is full, so block until the COMMIT has been sent
             self.wait()
 
     def wait(self) -> None:

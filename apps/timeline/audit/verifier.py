@@ -115,9 +115,10 @@ def iter_entries(organisation_id: UUID, last_seq: int, after_seq: int = 0) -> It
 
 
 def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> ChainVerification:
-    """Verify an organisation's entries up to the first fault.
+    """Verify an organisation's hash-chained audit log, stopping at the first fault.
 
-    Entries recorded during verification are left for the next run. `anchors` must be read before this call.
+    `anchors` are signed checkpoints of the chain and must be read before this call. Entries recorded during
+    verification are left for the next run.
     """
 
     def fail_after(valid_count: int, message: str) -> ChainVerification:
@@ -127,27 +128,33 @@ def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> Chain
     anchors_by_seq: dict[int, list[Anchor]] = defaultdict(list)
     for anchor in anchors:
         anchors_by_seq[anchor.seq].append(anchor)
+
     previous_hash = compute_genesis_hash(organisation_id)
     checked_count = 0
     last_anchored_seq = 0
     has_erasures = False
-    for row in iter_entries(organisation_id, head.seq if head else 0):
-        if fault := _find_link_fault(row, previous_hash, checked_count + 1):
+    head_seq = head.seq if head else 0
+    for row in iter_entries(organisation_id, last_seq=head_seq):
+        if fault := _find_link_fault(row, previous_hash, expected_seq=checked_count + 1):
             return fail_after(checked_count, fault)
         if row.seq in anchors_by_seq:
             if fault := _find_anchor_mismatch(anchors_by_seq[row.seq], row, last_anchored_seq):
                 return fail_after(checked_count, fault)
             last_anchored_seq = row.seq
-        if not row.columns_match and (fault := _describe_column_mismatch(organisation_id, row.seq)):
-            return fail_after(checked_count, fault)
+        if not row.columns_match:  # the table's columns must equal their copies in the hashed body
+            fault = _describe_column_mismatch(organisation_id, row.seq)
+            if fault:
+                return fail_after(checked_count, fault)
         previous_hash = bytes(row.hash or b"")
         checked_count += 1
         has_erasures = has_erasures or row.erased
+
     if fault := _find_tail_fault(organisation_id, head, checked_count, previous_hash):
         return fail_after(checked_count, fault)
     if fault := _find_anchor_past_end(anchors_by_seq, checked_count):
         return fail_after(checked_count, fault)
     if has_erasures:
+        # An entry from which a name was erased cannot be rehashed, so all such entries share a separate digest.
         erasures = summarize_erasures(organisation_id)
         if not erasures.digest_matches:
             return fail_after(erasures.first_seq - 1, ERASURE_MISMATCH_MESSAGE)
@@ -175,7 +182,7 @@ def _find_link_fault(row: ChainEntry, previous_hash: bytes, expected_seq: int) -
     if row.previous_hash != previous_hash:
         return "The entry does not link to the previous entry's hash."
     if row.erased and row.hash:
-        return ""  # content is checked in `summarize_erasures`
+        return ""  # a name was erased, so the hash cannot be recomputed; `summarize_erasures` checks the content
     if (
         row.recorded_micros is None
         or compute_entry_hash(previous_hash, expected_seq, row.body or "", row.actor, row.recorded_micros) != row.hash
@@ -200,10 +207,10 @@ def _find_tail_fault(organisation_id: UUID, head: ChainHead | None, checked_coun
         return "The latest entries are missing: the last entry does not match the chain head."
     with connection.cursor() as cursor:
         cursor.execute(f"{SEQ_STATS_SQL} WHERE organisation_id = %s", [checked_count, organisation_id])
-        count, max_seq, unnumbered = cursor.fetchone()
-    if unnumbered:
-        return f"Entries without a sequence number: {unnumbered}. They were written outside the hash chain."
-    if count != checked_count:
+        rows_in_checked_range, max_seq, unnumbered_count = cursor.fetchone()
+    if unnumbered_count:
+        return f"Entries without a sequence number: {unnumbered_count}. They were written outside the hash chain."
+    if rows_in_checked_range != checked_count:
         return "Duplicate sequence number found."
     # Read the head again, because entries may have been added during verification.
     heads = ChainHead.objects.filter(organisation_id=organisation_id)

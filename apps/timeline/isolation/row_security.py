@@ -45,7 +45,7 @@ def clear_tenant() -> None:
 
 @contextmanager
 def unrestricted() -> Iterator[None]:
-    """Lift the restriction for a cross-organisation action, such as a global freeze, then restore it."""
+    """Suspend row-level security's tenant filter for a cross-organisation action, such as a global freeze."""
     pg_connection = connection.connection
     previous_tenant = _get_current_tenant()
     clear_tenant()
@@ -60,7 +60,7 @@ def unrestricted() -> Iterator[None]:
 def release_connection() -> None:
     """Return this thread's connection to the pool before a slow outside call. The next query takes another.
 
-    A transaction keeps its connection. So does a request, because the next one would have no tenant.
+    Does nothing inside a transaction, or while a tenant is set: a new connection would lack that tenant restriction.
     """
     if not connection.in_atomic_block and not _get_current_tenant():
         connection.close()
@@ -76,8 +76,9 @@ def reset_pooled_connection(pg_connection: Any) -> None:
 
 
 def _restore_tenant(pg_connection: Any, previous_tenant: str) -> None:
-    """Set the tenant again. A failed transaction accepts no statements, but its rollback restores the setting."""
+    """Restrict the connection to `previous_tenant` again."""
     if pg_connection.info.transaction_status == TransactionStatus.INERROR:
+        # A failed transaction accepts no SQL, but its rollback will restore the setting. Update only our cached copy.
         pg_connection.tenant_id = previous_tenant
     else:
         _apply_setting(previous_tenant)
