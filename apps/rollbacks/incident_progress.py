@@ -56,6 +56,7 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     if has_ended_early and not incident.resolved_at:
         return _get_failure_prompt(rollback, person, url)
 
+    # Report failed follow-up checks, unless the incident was resolved after they failed.
     failed_stage = rollback.stages.filter(state=StageState.FAILED).last()
     if failed_stage is None or failed_stage.ended_before(incident.resolved_at):
         return None
@@ -100,12 +101,12 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
     approval_request = votable_request or approval_requests[0]
     approver_phrase = "you" if votable_request else permissions.format_needed_roles(approval_request)
     return NextStep(
-        "Waiting for your approval" if votable_request else "Waiting for approval",
-        f"{approval_request.title}. {rollback.reference} needs approval from {approver_phrase} to continue.",
-        "awaiting_approval",
-        "rollback",
-        approval_request.url,
-        "Review request" if votable_request else "View request",
+        title="Waiting for your approval" if votable_request else "Waiting for approval",
+        text=f"{approval_request.title}. {rollback.reference} needs approval from {approver_phrase} to continue.",
+        state="awaiting_approval",
+        of="rollback",
+        url=approval_request.url,
+        action="Review request" if votable_request else "View request",
         until=approval_request.current_deadline,
     )
 
@@ -123,7 +124,7 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
     failure = load_summary(rollback)
     title = "Rollback failed" if rollback.state == RollbackState.FAILED else "Rollback cancelled"
     text = failure.brief if failure else rollback.reason
-    return NextStep(title, text, rollback.state, "rollback", url, action)
+    return NextStep(title, text, state=rollback.state, of="rollback", url=url, action=action)
 
 
 def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
@@ -133,11 +134,11 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
     until = approval_request.current_deadline
     if approval_request.state == ApprovalState.OPEN and self_approval.needs_no_approvers(approval_request):
         return NextStep(
-            "Ready to start",
-            f"No other approvals are required. Proposed by {approval_request.requester.name}.",
-            "awaiting_approval",
-            "rollback",
-            url,
+            title="Ready to start",
+            text=f"No other approvals are required. Proposed by {approval_request.requester.name}.",
+            state="awaiting_approval",
+            of="rollback",
+            url=url,
             action="Review and start",
             icon="undo-2",
             until=until,

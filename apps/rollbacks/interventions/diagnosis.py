@@ -71,11 +71,11 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
     attempts = list(step.attempts.all())
     findings += [_describe_attempts(group, rollback) for group in group_attempts(attempts)]
     if step.kind == "action" and not attempts:
-        findings.append(Finding("none", "No request has been sent for this step."))
-    if step.message and not step.cause:
+        findings.append(Finding(mark="none", text="No request has been sent for this step."))
+    if step.message and not step.cause:  # the engine's own message, as opposed to a provider error
         repeats_attempt_message = any(attempt.message in step.message for attempt in attempts)
         if not repeats_attempt_message:
-            findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
+            findings.append(Finding(mark="unknown", text=format_with_versions(step.message, rollback)))
     for reading in list_readings(step, rollback):
         text = f"{reading['fact']} {reading['text']}".strip()
         findings.append(Finding(reading["state"], text))
@@ -89,7 +89,7 @@ def capture_evidence(rollback: Rollback, step: Step) -> list[str]:
 
 
 def list_stored_readings(rollback: Rollback, step: Step) -> list[Reading]:
-    """Return the latest readings that the run itself took, oldest first. Makes no provider calls."""
+    """Return the provider states that the run last observed for the step, oldest first. Makes no provider calls."""
     readings = []
     for attempt in step.attempts.all():
         observations = attempt.evidence.get("looks", [])
@@ -150,7 +150,10 @@ def _convert_check_result(rollback: Rollback, check_result: CheckResult) -> Read
 def _fetch_with_timeout(
     jobs: Sequence[tuple[Callable[[], T], Callable[[T], Reading]]], source_name: str
 ) -> list[Reading]:
-    """Run all fetches concurrently. One that misses the shared deadline is reported as timed out and abandoned."""
+    """Run each job's fetch concurrently, and convert its result to a reading with the job's second function.
+
+    A fetch that misses the shared deadline is abandoned and reported as timed out.
+    """
     pool = ThreadPoolExecutor(max(1, len(jobs)), thread_name_prefix="looking")
     futures = [(pool.submit(fetch), to_reading) for fetch, to_reading in jobs]
     deadline = timezone.now().timestamp() + READING_TIMEOUT_SECONDS
@@ -171,7 +174,10 @@ def _fetch_with_timeout(
 def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> AttemptContext:
     """Return the context for observing the effect of one part of a step, within the reading timeout."""
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply" and attempt.part == part]
-    context = build_attempt_context(rollback, planned_step, part, "apply", "look", earlier_attempts=attempts)
+    # Observing makes no attempt, so the attempt ID is a dummy.
+    context = build_attempt_context(
+        rollback, planned_step, part, kind="apply", attempt_id="look", earlier_attempts=attempts
+    )
     return replace(context, deadline_seconds=READING_TIMEOUT_SECONDS)
 
 
@@ -219,7 +225,10 @@ def _describe_earlier_steps(rollback: Rollback, step: Step) -> list[Finding]:
 
 
 def _get_outcome(step: Step, *, is_adopted: bool) -> Finding | None:
-    """Return how a step ended, or None if it is unfinished."""
+    """Return the status icon and label for how a step ended, or None if it is unfinished.
+
+    `is_adopted` means that operators marked the step as done.
+    """
     if step.compensated:
         return Finding("none", "Undone")
     if step.undo_until:

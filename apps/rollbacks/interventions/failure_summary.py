@@ -164,9 +164,9 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         return None
     step = _find_stopped_step(rollback, plan, steps)
     kind = _classify(rollback, plan, step)
-    attempt_kind = "compensate" if kind == StopKind.UNDO_FAILED else "apply"
+    attempt_kind = "compensate" if kind == StopKind.UNDO_FAILED else "apply"  # undo requests, or the step's own
     attempts = _list_failed_attempts(step, attempt_kind)
-    cause = step.cause or None
+    cause = step.cause or None  # the provider error that stopped the step
     was_cancelled_after_failure = kind == StopKind.CANCELLED and bool(attempts)
     if cause is None and was_cancelled_after_failure:
         cause = attempts[-1].cause
@@ -208,14 +208,15 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.NOT_APPROVED
     if step.kind == "human" and step.state == StepState.RUNNING:
         return StopKind.MANUAL
-    if step.state not in STUCK_STEP_STATES:
+    if step.state not in STUCK_STEP_STATES:  # neither failed nor unknown, so the step itself has no problem
         return StopKind.INTERRUPTED
 
     is_attempted_action = step.kind == "action" and has_run(step)
-    if not is_attempted_action:
+    if not is_attempted_action:  # BLOCKED: no request was sent, or a check could not be run
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
     if step.applied_at:  # the provider accepted every request
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.UNVERIFIED
+    # A request was not accepted, but it may still have taken effect.
     spec = plan["steps"][step.position - 1]
     effect = get_step_change(step, spec).effect
     return StopKind.UNKNOWN if effect == Effect.UNKNOWN else StopKind.FAILED
@@ -224,6 +225,7 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
 def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
     """Return the effects on production, and the messages that may or may not have been sent."""
     changes = list(get_changes(steps, plan))
+    # Messages do not change production, so one is listed only if it is unknown whether it was sent.
     for step in steps:
         if step.kind == "action" and step.role in MESSAGE_ROLES:
             spec = plan["steps"][step.position - 1]
@@ -234,7 +236,10 @@ def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
 
 
 def _list_failed_attempts(step: Step, kind: str) -> list[Attempt]:
-    """Return the attempts for the part that was tried last, or none if it was applied in the end."""
+    """Return the attempts of this kind for the last request that the step tried, or [] if that succeeded in the end.
+
+    A step makes a separate request for each of its parts, such as each flag.
+    """
     attempts = sorted(
         (attempt for attempt in step.attempts.all() if attempt.kind == kind),
         key=lambda attempt: (attempt.intended_at, attempt.number),
@@ -255,7 +260,7 @@ def _describe_error(
         return ""
     if rollback.state == RollbackState.NEEDS_OPERATOR:
         return rollback.reason
-    if attempts and attempts[-1].status:  # recorded before attempts had causes
+    if attempts and attempts[-1].status:  # earlier versions stored only an HTTP status, and no cause
         return f"{registry.get_provider(step.provider).name} returned {attempts[-1].status}."
     return step.message
 
@@ -266,34 +271,34 @@ def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
     shortened: Cause = {**cause, "provider_message": quote}
     if cause["phase"] != "request" or not attempts:
         return causes.describe(shortened)
-    if cause["status"] is None and not quote:  # only the adapter knows what went wrong
+    if cause["status"] is None and not quote:  # the provider said nothing, so quote the attempt's own message
         last_message = Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)
         described_count = 1
         text = f"Last attempt: {last_message}"
     else:
-        last_group = group_attempts(attempts)[-1]
+        last_group = group_attempts(attempts)[-1]  # the final attempts that all failed in the same way
         described_count = len(last_group.attempts)
         text = causes.describe(shortened, described_count)
     if len(attempts) == 1:
         return f"{text} One attempt was made."
-    if described_count == len(attempts):
+    if described_count == len(attempts):  # the text already has the total
         return text
     return f"{text} {len(attempts)} attempts were made in total."
 
 
 def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:
-    """Return how to remove a fixable cause while the run can still be retried."""
+    """Return advice for an error that an operator can fix, such as bad credentials, or "" if no retry is possible."""
     if rollback.state != RollbackState.NEEDS_OPERATOR or cause is None or not causes.is_fixable(cause):
         return ""
-    replacement = find_replacement(rollback, step.position)
+    replacement = find_replacement(rollback, step.position)  # set if the credentials have already been replaced
     return replacement.operator_message if replacement else causes.get_advice(cause)
 
 
 def _get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[Change]) -> str:
     """Return the last known live version, unless an unconfirmed step of the run may have replaced it."""
-    switching = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
-    unconfirmed = {Effect.UNKNOWN, Effect.PARTIAL, Effect.MANUAL}
-    if any(change.position in switching and change.effect in unconfirmed for change in changes):
+    traffic_step_positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
+    unconfirmed_effects = {Effect.UNKNOWN, Effect.PARTIAL, Effect.MANUAL}
+    if any(change.position in traffic_step_positions and change.effect in unconfirmed_effects for change in changes):
         return ""
     live = rollback.environment.live
     return live.version if live else ""

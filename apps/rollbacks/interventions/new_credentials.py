@@ -20,10 +20,10 @@ DEFAULT_REASON = "New credentials confirmed."
 def accept(
     rollback: Rollback, position: int, *, by: Person, reason: str, open_requests: Iterable[ApprovalRequest]
 ) -> Step | None:
-    """Accept a stopped step's replaced credentials, if they are not yet accepted. Raises `ForbiddenError`.
+    """Let the run use credentials that were replaced after its plan was approved. Raises `ForbiddenError`.
 
-    They stay valid for the rest of the run, until they are replaced again. If they were the step's only blocker, it
-    resumes, `open_requests` are withdrawn and the step is returned.
+    If they were the step's only blocker, resume it, withdraw `open_requests` and return the step. Return None if there
+    is nothing to accept or the step has another problem. Credentials that are replaced again need a new acceptance.
     """
     rollback = lock(rollback)
     if rollback.state != RollbackState.NEEDS_OPERATOR:
@@ -32,7 +32,7 @@ def accept(
     if replacement is None:
         return None
     replacement.may_accept(by, rollback).raise_if_denied()
-    only_blocker = is_only_blocker(rollback, position)
+    only_blocker = is_only_blocker(rollback, position)  # checked first, as accepting clears the pending replacement
     rollback.accepted_versions = {
         **rollback.accepted_versions,
         str(replacement.connection.pk): replacement.connection.version,
@@ -53,7 +53,10 @@ def accept(
 
 
 def is_only_blocker(rollback: Rollback, position: int) -> bool:
-    """Return True if the step stopped only for new credentials, with no attempt that still needs review."""
+    """Return True if the step stopped only because its credentials were replaced after the plan was approved.
+
+    Such a step is in the state UNKNOWN, but has sent nothing since an operator last reviewed its attempts.
+    """
     step = rollback.steps.filter(position=position).first()
     if step is None or rollback.state != RollbackState.NEEDS_OPERATOR or step.state != StepState.UNKNOWN:
         return False

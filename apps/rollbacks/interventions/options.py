@@ -79,7 +79,7 @@ class StepOption:
 def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[StepOption]:
     """Return the options for a step, with the disabled ones last. Without a person, permissions are not checked."""
     denial_reason = _get_denial_reason(rollback, step, person)
-    if is_in_hold_period(rollback, step):
+    if is_in_hold_period(rollback, step):  # a check that passes, and must keep passing for a while
         choices = [_build_skip_option(rollback, step, denial_reason)]
     elif awaits_resume(rollback, step):
         choices = _list_resume_options(rollback, step, denial_reason)
@@ -104,7 +104,7 @@ def _get_denial_reason(rollback: Rollback, step: Step, person: Person | None) ->
     permission = permissions.may_operate(person, rollback) if person else ALLOWED
     if not permission and permission.reason:
         return permission.reason
-    if needs_decision(rollback, step) or is_in_hold_period(rollback, step):
+    if needs_decision(rollback, step) or is_in_hold_period(rollback, step):  # a check's hold period can be skipped
         return ""
     return f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
 
@@ -168,12 +168,12 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
         _build_retry_option(rollback, step, provider_name, operator_count, denial_reason),
         _build_skip_option(rollback, step, denial_reason),
         StepOption(
-            "adoption",
-            f"Mark step {step.position} as done",
-            "The run continues with the next step. The audit log records this step as unverified, along with "
+            name="adoption",
+            title=f"Mark step {step.position} as done",
+            text="The run continues with the next step. The audit log records this step as unverified, along with "
             "its current state.",
-            approvers.text,
-            denial_reason or approvers.denial_reason,
+            who=approvers.text,
+            why_not=denial_reason or approvers.denial_reason,
             evidence=True,
         ),
     ]
@@ -205,20 +205,20 @@ def _build_retry_option(
     if may_duplicate:
         approvers = _describe_second_approver(rollback, step, RETRY_KIND, operator_count)
         return StepOption(
-            "retry",
-            f"Resend step {step.position} (may run twice)",
-            text,
-            approvers.text,
-            denial_reason or approvers.denial_reason,
+            name="retry",
+            title=f"Resend step {step.position} (may run twice)",
+            text=text,
+            who=approvers.text,
+            why_not=denial_reason or approvers.denial_reason,
             icon="play",
             short_title="Resend",
         )
     return StepOption(
-        "retry",
-        f"Retry step {step.position}",
-        text,
-        "No approval needed",
-        denial_reason,
+        name="retry",
+        title=f"Retry step {step.position}",
+        text=text,
+        who="No approval needed",
+        why_not=denial_reason,
         icon="play",
         is_suggested=True,
         is_immediate=True,
@@ -269,12 +269,12 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
             "step as done."
         )
     return StepOption(
-        "skip",
-        f"Skip step {step.position}",
-        f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
+        name="skip",
+        title=f"Skip step {step.position}",
+        text=f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
         "approvals again.",
-        "One other operator" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
-        denial_reason,
+        who="One other operator" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
+        why_not=denial_reason,
         icon="arrow-right",
     )
 
@@ -282,11 +282,11 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
 def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     return [
         StepOption(
-            "adoption",
-            f"Mark step {step.position} as done",
-            "The run continues with the next step.",
-            "No approval needed",
-            denial_reason,
+            name="adoption",
+            title=f"Mark step {step.position} as done",
+            text="The run continues with the next step.",
+            who="No approval needed",
+            why_not=denial_reason,
             evidence=True,
             is_suggested=True,
         ),
@@ -296,7 +296,7 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
 
 def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     """Return the options for a run that only needs to be resumed, possibly in the middle of an undo."""
-    if is_next_to_undo(rollback, step) and step.undo_until:
+    if is_next_to_undo(rollback, step) and step.undo_until:  # the deadline for verifying an accepted undo
         title = f"Recheck undo of step {step.position}"
         text = (
             "The undo request was already accepted and will not be resent. The run continues once the undo is verified."
@@ -313,7 +313,7 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             "retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label, is_suggested=True
         )
     ]
-    if step.state == StepState.PENDING and step.kind != "gate":
+    if step.state == StepState.PENDING and step.kind != "gate":  # an approval step cannot be skipped
         choices.append(_build_skip_option(rollback, step, denial_reason))
     return choices
 
@@ -335,21 +335,21 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
 
     choices = [
         StepOption(
-            "retry",
-            f"Request approval for step {step.position} again",
-            "Creates a new approval request. The step does not run until it is approved.",
-            "No approval needed",
-            denial_reason,
+            name="retry",
+            title=f"Request approval for step {step.position} again",
+            text="Creates a new approval request. The step does not run until it is approved.",
+            who="No approval needed",
+            why_not=denial_reason,
             icon="users",
             short_title="Request again",
             is_suggested=True,
         ),
         StepOption(
-            "compensation",
-            "Undo completed steps",
-            undo_text,
-            "No approval needed",
-            undo_denial_reason,
+            name="compensation",
+            title="Undo completed steps",
+            text=undo_text,
+            who="No approval needed",
+            why_not=undo_denial_reason,
             icon="rotate-ccw",
         ),
     ]
@@ -369,27 +369,31 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
     rows_with_cleanup = annotate_cleanup(rows, active_toggles)
     consequences = describe_cancellation(rows_with_cleanup, summarise_effects(steps))
     return StepOption(
-        "cancellation",
-        "Cancel rollback",
-        f"{capfirst(consequences)} Follow-up checks will not run.",
-        "No approval needed",
-        denial_reason,
+        name="cancellation",
+        title="Cancel rollback",
+        text=f"{capfirst(consequences)} Follow-up checks will not run.",
+        who="No approval needed",
+        why_not=denial_reason,
         icon="ban",
     )
 
 
 def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> str:
-    """Describe which steps stay done, finish first or never run. A manual step ends immediately."""
+    """Describe what cancelling the run would mean for its steps: which stay done, finish first or never run."""
+    # A manual step ends immediately on cancellation, so it never counts as running.
     automated_steps = [step for step in steps if not step.get("by_hand")]
     running = {step["position"] for step in automated_steps if step["state"] in STEP_IN_PROGRESS_STATES}
     running.update(request.position for request in summary.in_flight)
-    aborted = [step["position"] for step in steps if step.get("ends")]
+    aborted = [step["position"] for step in steps if step.get("ends")]  # running calls that can be interrupted
+
+    # The other steps keep the outcome that they have now.
     done = [position for position in summary.applied if position not in running]
     unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in running]
-    # A cleanup step turns off its toggle even if the run is cancelled.
+
+    # A cleanup step turns off what an earlier step turned on, even if the run is cancelled.
     cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
-    not_started = [position for position in summary.not_applied if position not in running]
-    abandoned = [position for position in not_started if position not in cleanup_toggles]
+    will_run = running.union(cleanup_toggles)
+    abandoned = [position for position in summary.not_applied if position not in will_run]
 
     clauses = []
     if aborted:

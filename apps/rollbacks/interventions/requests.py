@@ -67,11 +67,11 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
     """
     open_requests = step_requests.lock_open_requests(rollback, position)
     resumed_step = new_credentials.accept(rollback, position, by=by, reason=reason, open_requests=open_requests)
-    if resumed_step:
+    if resumed_step:  # replaced credentials were its only problem
         return resumed_step
     if Step.objects.filter(rollback=rollback, position=position, agreement=StepApprovalState.REFUSED).exists():
         return results.request_approval_again(rollback, position, by=by, reason=reason)
-    if resume_point.awaits_resume_at(rollback, position):
+    if resume_point.awaits_resume_at(rollback, position):  # the run stopped here, but the step needs no decision
         return resume_point.resume_from(rollback, position, by=by, reason=reason)
 
     step = _lock_stuck_step(rollback, position, by, reason)
@@ -101,7 +101,7 @@ def request_adoption(
 
     `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
     """
-    step = _lock_stuck_step(rollback, position, by, reason, StepState.RUNNING)
+    step = _lock_stuck_step(rollback, position, by, reason, StepState.RUNNING)  # a manual step waits as RUNNING
     if not evidence.strip():
         raise InvalidInputError(
             "Enter evidence that the step completed, such as a link, a metric or an observation.", field="evidence"
@@ -113,16 +113,19 @@ def request_adoption(
 
 
 def evaluate_policy(rollback: Rollback, kind: str, position: int) -> PolicyDecision:
-    """Return who must approve a request about a step. Skipping changes the plan, so the start's rule applies to it."""
+    """Return who must approve a request about a step.
+
+    By default, a skip needs the approvers who started the run, as it changes the plan. Others need a second operator.
+    """
     if kind == SKIP_KIND:
         return evaluate_for_run(rollback, kind, get_start_rule(rollback))
     return evaluate_for_run(rollback, kind, get_second_operator_rule(rollback), position)
 
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
-    """Return True if a retry could repeat the step's effect undetectably (idempotency class D).
+    """Return True if a retry could apply the step's change twice: it is not idempotent, and may have been processed.
 
-    A request that the provider has accepted is never resent, only verified.
+    A request that the provider has accepted (`applied_at`) is never resent, only verified.
     """
     if step.kind != "action" or step.applied_at:
         return False
@@ -138,6 +141,7 @@ def _was_never_processed(attempt: Attempt) -> bool:
     """
     if attempt.is_partial:
         return False
+    # A fixable cause is a problem with credentials, permissions or a quota.
     turned_away = causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS
     if attempt.state == AttemptState.REJECTED:
         return turned_away
@@ -148,7 +152,8 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
     """Mark a manual step as succeeded, withdraw its open approval requests and resume the run."""
     open_requests = step_requests.get_open_requests([step.pk])
     if paused_runs.get_validity(rollback) is paused_runs.ApprovalValidity.VALID:
-        paused_runs.renew_approval(rollback)  # a step completed in time is progress, like an attempt
+        # The approval expires while a run waits. Completing the step in time is progress, so restart that clock.
+        paused_runs.renew_approval(rollback)
     transition_step(step, StepState.SUCCEEDED, message=f"{as_sentence(reason)} {evidence}".strip())
     record_run_event(
         events.MANUAL_STEP_COMPLETED,
@@ -165,7 +170,10 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
 
 
 def _lock_stuck_step(rollback: Rollback, position: int, by: Person, reason: str, *extra_states: StepState) -> Step:
-    """Lock the run and return the step. Raises `ApplicationError` if the step cannot take a decision now."""
+    """Lock the run and return the step, which must be failed, unknown or in one of `extra_states`.
+
+    Raises `ApplicationError` if an operator cannot act on the step now.
+    """
     step = lock_step(rollback, position, by=by, reason=reason)
     rollback = step.rollback
     if rollback.state in FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.CANCELLING}:
@@ -223,6 +231,7 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         **policy_decision.as_request_kwargs(),
         rule_reason=as_sentence(details["reason"])[:MAX_RULE_REASON_LENGTH],
     )
+    # The details are read back from this event on approval. "question" is the stored key for the request's ID.
     record_run_event(
         EVENT_BY_KIND[kind], rollback, by=by, position=step.position, **details, question=str(approval_request.pk)
     )

@@ -68,7 +68,7 @@ def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:
         position=step.position,
         name=step.name,
         reason=attestation,
-        seen=details.get("seen", []),
+        seen=details.get("seen", []),  # the provider's state when this was requested
     )
     resume_run(rollback)
 
@@ -149,7 +149,7 @@ def reset_attempt_budget(step: Step) -> None:
 def resume_run(rollback: Rollback) -> None:
     """Wake the run, and resume it if it was waiting for an operator.
 
-    A run that must be approved again pauses at once, so that no one is asked for a manual step or a step approval.
+    If its approval has expired, it is paused at once, so that no one is asked to work on a run that cannot proceed.
     """
     if paused_runs.get_validity(rollback) is paused_runs.ApprovalValidity.EXPIRED:
         pause_for_expiry(rollback)
@@ -243,6 +243,7 @@ def list_undoable_positions(rollback: Rollback) -> list[int]:
 
 
 def _lock_unapproved_step(rollback: Rollback, position: int, by: Person, reason: str) -> Step:
+    """Lock the run and return the step. Raises `ApplicationError` unless its approval was denied and the run waits."""
     step = lock_step(rollback, position, by=by, reason=reason)
     rollback = step.rollback
     if rollback.state != RollbackState.NEEDS_OPERATOR or not is_approval_denied(step):

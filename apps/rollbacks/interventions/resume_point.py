@@ -32,11 +32,13 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
     The steps' attempts should be prefetched. Never returns None for a run that needs an operator.
     """
+    # While the run is being undone, these are in undo order, so the first is the current one.
     undoable_positions = list_undoable_positions(rollback) if rollback.compensating else []
     for step in steps:
         if undoable_positions and step.position == undoable_positions[0]:
             return step
 
+    # A cleanup step turns off what an earlier step turned on. It runs even if a step before it is unfinished.
     cleanup_positions = map_cleanup_steps(active_toggles)
     for step in steps:
         is_under_way = step.state != StepState.PENDING and not step.is_done
@@ -50,7 +52,11 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
 
 def awaits_resume(rollback: Rollback, step: Step) -> bool:
-    """Return True if the run only needs an operator to resume it, and the step itself needs no decision."""
+    """Return True if the run has stopped at this step and an operator only has to resume it.
+
+    A step that is stuck, running or refused approval needs a decision instead, such as a retry or a skip. The
+    exception is a run that is undoing its steps (`compensating`) and will undo this one next.
+    """
     step_needs_decision = step.state in STUCK_STEP_STATES or step.state == StepState.RUNNING or is_approval_denied(step)
     if rollback.state != RollbackState.NEEDS_OPERATOR:
         return False
@@ -61,7 +67,7 @@ def awaits_resume(rollback: Rollback, step: Step) -> bool:
     active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
     if find_current_step(rollback, steps, active_toggles) != step:
         return False
-    if step_needs_decision:  # no decision is needed after all if the step is about to be undone
+    if step_needs_decision:
         return is_next_to_undo(rollback, step)
     return True
 

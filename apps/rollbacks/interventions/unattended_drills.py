@@ -14,7 +14,10 @@ from apps.timeline.audit_log import SYSTEM
 
 @transaction.atomic
 def abandon_stopped_run(rollback: Rollback) -> None:
-    """Undo the changes of a run that needs an operator, or cancel it if the undo is what stopped. Idempotent."""
+    """End an unattended drill's run that needs an operator: undo its changes, or cancel it if the undo failed.
+
+    Idempotent.
+    """
     step_requests.lock_open_requests(rollback)
     rollback = lifecycle.lock_with_approval_request(rollback)
     if rollback.state != RollbackState.NEEDS_OPERATOR or rollback.cancel_requested:

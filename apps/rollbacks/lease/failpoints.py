@@ -29,7 +29,7 @@ _hit_counts: Counter[str] = Counter()
 
 
 def failpoint(name: str) -> None:
-    """Exit immediately, without cleanup, if `FAILPOINT` selects this hit."""
+    """Simulate a crash for tests. With `FAILPOINT=name:N`, exit without cleanup on the Nth call (by default, first)."""
     setting = os.environ.get("FAILPOINT", "")
     if not setting:
         return

@@ -172,8 +172,8 @@ def kill_if_suspended(owner_id: str) -> bool:
 def acquire(rollback_id: UUID, table: LeaseTable = RUN_TABLE) -> Lease | None:
     """Atomically take the lease with a new fencing token. Return None if it is held or the run is not active.
 
-    Also returns None if the database's schema epoch differs from this code's. Kills a suspended previous owner on this
-    host.
+    Also returns None if the database schema's version (epoch) is not the one that this code expects. Kills a suspended
+    previous owner on this host, so that it cannot wake up and send a request.
     """
     try:
         row = _claim_row(rollback_id, table)
@@ -205,7 +205,7 @@ class ClaimedRow(NamedTuple):
 
 
 def _claim_row(rollback_id: UUID, table: LeaseTable) -> ClaimedRow | None:
-    """Take the lease in one statement. Return None if it is held or the row is not active."""
+    """Take the lease and increment its fencing token in one statement. Return None if it is held or not active."""
     with connection.cursor() as cursor:
         cursor.execute(
             # The CTE locks the row and keeps its previous owner; RETURNING old.* would need PostgreSQL 18.
@@ -273,9 +273,14 @@ def release_dead_owners() -> int:
 @contextmanager
 def fenced(lease: Lease) -> Iterator[Rollback]:
     """Open a transaction that locks the run's row and checks the fencing token. Raises `LeaseLostError`."""
-    # The locking query also sets `app.fence` for this transaction, which Postgres checks on the run's writes.
+    # The locking query also stores the token in the Postgres setting `app.fence`, which triggers check on each write.
+    is_transaction_local = Value(True)
     set_fence = Func(
-        Value("app.fence"), Value(str(lease.fence)), Value(True), function="set_config", output_field=TextField()
+        Value("app.fence"),
+        Value(str(lease.fence)),
+        is_transaction_local,
+        function="set_config",
+        output_field=TextField(),
     )
     locked_runs = lease.table.model.objects.select_for_update(no_key=True).annotate(
         fence_setting=set_fence, now=clock_timestamp()
@@ -284,7 +289,7 @@ def fenced(lease: Lease) -> Iterator[Rollback]:
         rollback = locked_runs.get(pk=lease.rollback_id)
         if rollback.fence != lease.fence:
             raise LeaseLostError
-        with frozen_at(rollback.now):
+        with frozen_at(rollback.now):  # all writes in the block share this timestamp
             yield rollback
 
 
@@ -317,7 +322,7 @@ class Heartbeat:
         self.deadline = time.monotonic() + seconds
 
     def ensure_lease(self, seconds: float) -> None:
-        """Renew the lease unless it covers `seconds`, or most of its full duration. Raises `LeaseLostError`."""
+        """Renew the lease unless it lasts for another `seconds` or was only just renewed. Raises `LeaseLostError`."""
         nearly_full_lease_seconds = settings.ENGINE_LEASE_SECONDS * 5 / 6
         if self.covers(min(seconds, nearly_full_lease_seconds)):
             return
