@@ -27,7 +27,7 @@ SELECT apply_redactions(plan.canonical, words.everywhere || words.alone) <> plan
 
 
 def describe_pending_cleanup(incident: Incident) -> str:
-    """Describe a toggle that one of the incident's runs turned on and has not yet turned off, or return ""."""
+    """Return why the incident cannot be resolved while a rollback has a temporary setting switched on, or ""."""
     for run in Rollback.objects.active().filter(incident=incident).select_related("plan"):
         steps = list(run.steps.prefetch_related("attempts"))
         if active_toggles := list_active_toggles(run, load_plan(run), steps):

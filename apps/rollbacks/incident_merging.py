@@ -7,7 +7,10 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 
 def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
-    """Explain which run of the duplicate has not ended, or return "". An approved plan is bound to its incident."""
+    """Return why an unfinished rollback prevents merging `duplicate` into `survivor`, or "" if none does.
+
+    A plan is approved for one specific incident, so its rollback cannot move to another.
+    """
     run = duplicate.rollbacks.exclude(state__in=FINAL_STATES).order_by("number").first()
     if run is None:
         return ""

@@ -121,7 +121,10 @@ def propose(drafts: Sequence[MemberDraft]) -> RollbackGroup:
 
 
 def prepare_replan(group: RollbackGroup, *, by: Person) -> list[MemberDraft]:
-    """Build new plans for all members from the same inputs. Errors name members, so `by` needs access to all."""
+    """Replan every rollback in the group with its original inputs.
+
+    `by` needs access to all of them, because a planning error reveals the environment's name.
+    """
     members = group.members.select_related("environment__service", "incident", "revision", "target", "plan")
     members = members.order_by("group_stage", "number")
     may_replan(by, list(members)).raise_if_denied()
@@ -194,25 +197,29 @@ def _warn_about_conflicting_targets(drafts: Sequence[MemberDraft]) -> list[Membe
 
 
 def _find_rolled_back_release_ids(drafts: Sequence[MemberDraft]) -> set[UUID]:
-    """Return the IDs of the releases that the plans roll back, and of targets built from a rolled-back commit."""
-    # Both filters match no deployment until a plan extends them.
-    is_rolled_back = Q(pk=None)
-    is_code_rolled_back = Q(pk=None)
+    """Return the IDs of the releases that these plans rule out as rollback targets.
+
+    These are the releases that a plan removes, plus any plan's target that was built from a removed commit.
+    """
+    # Deployment filters, which start by matching nothing.
+    has_removed_release = Q(pk=None)
+    has_removed_commit = Q(pk=None)
     for member in drafts:
         target = member.proposal_input.target
-        previous = member.proposal_input.previous
-        if previous and previous != target:
-            # A plan removes the deployments after its target, up to the one that it rolls back from.
-            is_between = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=previous.deployed_at)
-            is_removed = Q(is_between | Q(pk=previous.pk), environment=target.environment_id)
-            is_rolled_back |= is_removed & ~Q(release=target.release_id)
-            is_code_rolled_back |= is_removed & ~Q(release__commit=get_commit(target))
-    rolled_back = Deployment.objects.filter(is_rolled_back).exclude(release=None)
+        current = member.proposal_input.previous  # the deployment being rolled back
+        if current and current != target:
+            # A plan removes the deployments after its target, up to and including the current one.
+            is_between = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=current.deployed_at)
+            is_removed = Q(is_between | Q(pk=current.pk), environment=target.environment_id)
+            # A release or commit that the target shares remains live, so it does not count as removed.
+            has_removed_release |= is_removed & ~Q(release=target.release_id)
+            has_removed_commit |= is_removed & ~Q(release__commit=get_commit(target))
+    rolled_back = Deployment.objects.filter(has_removed_release).exclude(release=None)
     release_ids = set(rolled_back.values_list("release", flat=True))
 
-    # A rollback to other code also rules out the builds that other environments made of the same commit.
+    # Environments can have separate releases built from one commit, so match the targets by commit too.
     same_commit = Deployment.objects.filter(
-        is_code_rolled_back, service=OuterRef("service"), release__commit=OuterRef("commit")
+        has_removed_commit, service=OuterRef("service"), release__commit=OuterRef("commit")
     )
     targets = Release.objects.filter(deployments__in=[member.proposal_input.target for member in drafts])
     conflicting_targets = targets.exclude(commit="").filter(Exists(same_commit))
@@ -237,8 +244,9 @@ def _run_planner(job: _PlanningJob) -> MemberDraft:
 
 
 def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposals.PreparedProposal:
-    environment = host_polling.poll_now(member.environment)
-    focused_incident = scope.focus_on(incident, environment)
+    """Plan one environment's rollback, using the default playbook unless the request names a revision."""
+    environment = host_polling.poll_now(member.environment)  # refresh which release is live
+    focused_incident = scope.focus_on(incident, environment)  # a copy with this as its primary environment
     revision = member.revision or select_default(focused_incident)
     definition = get_definition(revision)
     if definition.kind != "rollback":
@@ -259,11 +267,14 @@ def _hash_drafts(drafts: Sequence[MemberDraft]) -> str:
 
 
 def _create_joint_approval(drafts: Sequence[MemberDraft]) -> JointApproval:
-    """Create the joint approval. Every approver sees its title, so it names a service only if all members share it."""
+    """Create the single approval that covers all of the plans.
+
+    Every approver sees its title, whatever their access, so it names a service only if all plans are for that service.
+    """
     services = {member.proposal_input.environment.service for member in drafts}
     subject = f"{len(services)} services" if len(services) > 1 else next(iter(services)).slug
     title = f"Roll back {subject}"
-    if len(drafts) > len(services):
+    if len(drafts) > len(services):  # some service has several environments
         title += f" in {len(drafts)} environments"
     return JointApproval.objects.create(
         organisation_id=drafts[0].proposal_input.requester.organisation_id,

@@ -82,7 +82,7 @@ class GroupStatus:
         return self.expires_at - min(member.approval_request.requested_at for member in self.members)
 
     def derive_state(self) -> DerivedState:
-        """Return the state and the reason that describe the members now."""
+        """Derive the group's state, and the reason for it, from the states of its rollbacks."""
         states = {member.state for member in self.members}
         if not self.unfinished:
             return self._derive_final_state(states)
@@ -92,10 +92,12 @@ class GroupStatus:
             return DerivedState(RollbackState.NEEDS_OPERATOR, self._describe_problem())
         if self.group.cancel_requested:
             return DerivedState(RollbackState.CANCELLING)
-        is_pausing = self.group.pause_requested or self.paused  # a member may still need approval to resume
+        # After the group is resumed, individual rollbacks can stay paused until they get a further approval.
+        is_pausing = self.group.pause_requested or self.paused
         if is_pausing and all(member.state == RollbackState.PAUSED for member in self.started):
             return DerivedState(RollbackState.PAUSED)
-        return DerivedState(RollbackState.RUNNING if self.group.current_stage else RollbackState.QUEUED)
+        has_started = self.group.current_stage > 0
+        return DerivedState(RollbackState.RUNNING if has_started else RollbackState.QUEUED)
 
     def _derive_final_state(self, states: set[str]) -> DerivedState:
         """Return the group's outcome once every member has ended. `states` holds the members' states."""

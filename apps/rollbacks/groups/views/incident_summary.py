@@ -22,7 +22,14 @@ def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | 
     """Return what the group needs next, from `person`'s point of view, or None."""
     group = progress.group
     text = f"{group.reference}, {group.title}. {describe_progress(progress)}"
-    step = NextStep(group.get_state_display(), text, group.state, "rollback", group.get_absolute_url(), "View rollback")
+    step = NextStep(
+        title=group.get_state_display(),
+        text=text,
+        state=group.state,
+        of="rollback",
+        url=group.get_absolute_url(),
+        action="View rollback",
+    )
     if group.state == RollbackState.AWAITING_APPROVAL:
         return _get_approval_step(progress, person, step)
     if group.state == RollbackState.NEEDS_OPERATOR:
@@ -48,6 +55,7 @@ def get_forecast(progress: GroupProgress) -> RecoveryForecast | None:
     if group.finished_at and group.state != RollbackState.SUCCEEDED:
         return None
 
+    # Nothing advances without a running worker, so there is no estimate then.
     remaining = progress.estimate_remaining(now) if count_live_workers() else None
     healthy_at = group.finished_at
     if healthy_at is None and remaining is not None:
@@ -65,7 +73,7 @@ def get_forecast(progress: GroupProgress) -> RecoveryForecast | None:
     return RecoveryForecast(
         healthy_at=healthy_at,
         target_at=earliest_deadline,
-        marks=({"at": mark_time, "label": mark_label},),
+        marks=({"at": mark_time, "label": mark_label},),  # markers on the incident's time bar
         sentence=sentence,
     )
 
@@ -93,7 +101,8 @@ def _get_approval_step(progress: GroupProgress, person: Person | None, step: Nex
     vote_scope = joint_votes.get_vote_scope(person, requests, now=timezone.now())
     if not vote_scope.permission:
         return step
-    title = "Waiting for your approval" if vote_scope.assignments else "Waiting for your confirmation"
+    casts_required_vote = bool(vote_scope.assignments)  # otherwise the person only confirms the plans
+    title = "Waiting for your approval" if casts_required_vote else "Waiting for your confirmation"
     return replace(step, title=title, action=f"Review {group.reference}", icon="undo-2")
 
 
@@ -114,5 +123,7 @@ def _get_failed_check_step(progress: GroupProgress) -> NextStep | None:
             if stage.state == StageState.FAILED and not stage.ended_before(resolved_at):
                 url = reverse("rollbacks:detail", args=[member.run.pk])
                 text = f"{member.run.environment}: {stage.message}"
-                return NextStep("Follow-up checks failed", text, "failed", "rollback", url, "View checks")
+                return NextStep(
+                    "Follow-up checks failed", text, state="failed", of="rollback", url=url, action="View checks"
+                )
     return None

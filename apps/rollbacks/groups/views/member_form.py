@@ -61,6 +61,7 @@ class MemberForm(forms.Form):
         is_submitted: bool,
         unfinished_run: Rollback | None = None,
     ) -> None:
+        """Build one environment's row of the proposal form. `values` are its field values, without the form prefix."""
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
@@ -68,7 +69,7 @@ class MemberForm(forms.Form):
 
         self.selected_playbook = None
         self.input_specs: Sequence[Input] = ()
-        self.keeps_release = False
+        self.keeps_release = False  # whether the playbook leaves the live release in place
         playbook_option = find_option(playbooks, values.get("playbook"))
         if playbook_option:
             self.selected_playbook, definition = playbook_option
@@ -76,9 +77,10 @@ class MemberForm(forms.Form):
             self.keeps_release = definition.keeps_release
 
         self.values = {**self._get_defaults(), **values}
-        if self.selected_target:  # it may have been named by a reference or by a former ID
+        if self.selected_target:  # normalise a provider reference or a former ID to the ID that the choices use
             self.values["target"] = str(self.selected_target.deployment.pk)
-        self.unstored_releases = self._list_unstored_releases()
+        self.unstored_releases = self._list_unstored_releases()  # targets that only the hosting provider knows of
+
         prefix = str(environment.pk)
         data = {f"{prefix}-{name}": value for name, value in self.values.items()}
         should_validate = is_submitted and self.is_selected
@@ -116,7 +118,7 @@ class MemberForm(forms.Form):
         """The htmx attributes of a field that re-renders this row and the presets when it changes."""
         return {
             "hx-post": reverse("rollbacks:new_group"),
-            "hx-vals": json.dumps({"edit": "order"}),
+            "hx-vals": json.dumps({"edit": "order"}),  # any `edit` value re-renders the form instead of submitting it
             "hx-target": f"#member-{self.prefix}",
             "hx-select": f"#member-{self.prefix}",
             "hx-select-oob": "#presets",
@@ -179,16 +181,19 @@ class MemberForm(forms.Form):
 
     def _list_unstored_releases(self) -> list[HostedDeployment]:
         """Return the hosting provider's unregistered releases, if the user asked for them or has selected one."""
-        has_unstored_target = self.values["target"] and self.selected_target is None
-        is_requested = self.values.get("include_unregistered") or has_unstored_target
-        return list_unstored_releases(self.environment) if is_requested and not self.keeps_release else []
+        if self.keeps_release:  # the playbook does not change the release, so it needs no target
+            return []
+        has_unregistered_target = self.values["target"] and self.selected_target is None
+        if self.values.get("include_unregistered") or has_unregistered_target:
+            return list_unstored_releases(self.environment)
+        return []
 
     def _set_choices(self, field_name: str, choices: Sequence[tuple[int | str, str]]) -> None:
         self.fields[field_name].choices = choices  # type: ignore[attr-defined]
 
 
 def _list_targets(incident: Incident, environment: Environment) -> list[Target]:
-    """Return the selectable targets. The live release is one only while another release is being rolled out."""
+    """Return the selectable rollback targets. They include the live release only during the rollout of another."""
     can_undo_rollout = environment.desired_id is not None and environment.desired_id != environment.live_id
     targets = list_targets(environment, incident.started_at, query_host=False)
     return [target for target in targets if can_undo_rollout or not target.is_live]

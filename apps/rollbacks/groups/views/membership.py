@@ -36,7 +36,10 @@ def find_membership(rollback: Rollback) -> Membership | None:
 
 
 def get_controls(person: Person, status: GroupStatus) -> dict[str, object]:
-    """Return whether the person may pause, resume or cancel the group now, with a reason if not."""
+    """Return whether the person may pause, resume or cancel the group now, with a reason if not.
+
+    The `may_*` checks test the person's permissions, and the `can_*` checks test the group's state.
+    """
     may_control = permissions.may_control(person, status)
     is_in_progress = status.group.approved_at is not None and status.group.finished_at is None
     return {
@@ -51,14 +54,16 @@ def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     """Return the context of `rollbacks/_cancel.html` for cancelling the whole group."""
     group = status.group
     total = len(status.members)
+    # `lead` is the opening paragraph, and `keep` labels the button that dismisses the dialog.
     dialog = {"url": reverse("rollbacks:cancel_group", args=[group.pk]), "points": []}
     if group.approved_at is None:
         lead = "No requests have been sent, so nothing will change."
         title = f"Withdraw {group.reference} for all {total} environments?"
         return {**dialog, "title": title, "lead": lead, "keep": "Keep request"}
-    verified_count = sum(member.state == RollbackState.SUCCEEDED for member in status.members)
+
+    succeeded = [member for member in status.members if member.state == RollbackState.SUCCEEDED]
     outcomes = {
-        "Already rolled back, and staying so": verified_count,
+        "Already rolled back, and staying so": len(succeeded),
         "Started, and stopping after any request in flight": len(status.started),
         "Not started, and staying unchanged": len(status.waiting),
     }
@@ -78,7 +83,7 @@ def _describe_wait(rollback: Rollback, status: GroupStatus) -> str:
         return ""
     if group.pause_requested:
         return f"Waiting for {group.reference} to be resumed."
-    if not group.current_stage:
+    if not group.current_stage:  # no stage has started yet
         return f"Waiting until every environment of {group.reference} is available."
     if status.is_blocked:
         return f"Waiting for an operator, because stage {group.current_stage} has not succeeded."

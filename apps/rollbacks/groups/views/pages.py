@@ -59,7 +59,8 @@ def group_controls(request: Request, pk: UUID) -> HttpResponse:
 
 def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
     """Render the page. The approval form keeps what was posted, or what was saved before reauthentication."""
-    cursor = stream.get_latest_seq(request.organisation.pk)  # first, so that the page is never older than the cursor
+    # Live updates resume from this event. Read it before the page's data, so that no change in between is missed.
+    cursor = stream.get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
     incident = progress.group.incident
     context: dict[str, object] = {
@@ -67,7 +68,7 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         **build_viewer_context(request, progress),
         "cursor": cursor,
         "error_field": error_field,
-        "strip": build_header_context(incident) if can_see(request.person, incident) else None,
+        "strip": build_header_context(incident) if can_see(request.person, incident) else None,  # the incident header
         "services": list(dict.fromkeys(member.run.service for member in progress.members)),
     }
 

@@ -72,7 +72,7 @@ class MemberProgress:
 
     @cached_property
     def failure(self) -> FailureSummary | None:
-        """What stopped it. A member that never ran a step has none."""
+        """A summary of what stopped this rollback, if anything. None if it was cancelled before any step ran."""
         if self.run.state == RollbackState.CANCELLED and not any(map(has_run, self.steps)):
             return None
         return build_summary(self.run, self.plan, self.steps)
@@ -94,14 +94,15 @@ class MemberProgress:
 
     @property
     def is_live_confirmed(self) -> bool:
-        """Whether `live_status` was observed, is not contradicted, and is not being replaced by this run."""
+        """Whether the release shown as live was actually observed, and this run cannot have replaced it unnoticed."""
         status = self.live_status
         if status.release is None or status.seen_at is None:
             return False
-        is_only_registered = self.run.environment.live_source == SOURCE_REGISTRATION
+        is_only_registered = self.run.environment.live_source == SOURCE_REGISTRATION  # reported, but never observed
         if is_only_registered or status.warnings:
             return False
-        if self.run.finished_at and status.seen_at > self.run.finished_at:
+        was_seen_after_run = self.run.finished_at is not None and status.seen_at > self.run.finished_at
+        if was_seen_after_run:
             return True
         return not self._has_unverified_switch()
 
@@ -172,9 +173,9 @@ class GroupProgress:
 
     @property
     def stopped(self) -> list[MemberProgress]:
-        """The visible members that need an operator, then those that started and ended without succeeding."""
+        """The group's visible rollbacks that started and then stopped short. Those needing an operator come first."""
         stopped_states = {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}
-        if not self.group.cancel_requested:  # these states are expected once the whole group is cancelled
+        if not self.group.cancel_requested:  # a cancelled run is a problem only if the group was not cancelled
             stopped_states |= {RollbackState.CANCELLED, RollbackState.SUPERSEDED}
         started = [member for member in self.members if member.has_started]
         stopped = [member for member in started if member.run.state in stopped_states or member.failure]
@@ -196,7 +197,7 @@ class GroupProgress:
     @property
     def is_stale(self) -> bool:
         """Whether the plans must be updated or replaced before anyone can approve them."""
-        if self.new_verdicts:
+        if self.new_verdicts:  # a target release was found to be unsuitable after planning
             return True
         if self.group.state != RollbackState.AWAITING_APPROVAL:
             return False
@@ -207,17 +208,21 @@ class GroupProgress:
 
     @property
     def lapses_at(self) -> datetime | None:
-        """When the stages that wait for an operator or an environment are cancelled, if they are waiting."""
+        """The deadline at which stages that are held up will be cancelled, or None if none is held up."""
         if not self.status.waiting or self.group.approved_at is None:
             return None
         if not self.group.current_stage:  # the first stage must start before the approval expires
             return self.status.expires_at
         if self.group.waiting_since is None:
             return None
+        # A later stage may wait for an operator for as long as the approval was originally valid.
         return self.group.waiting_since + self.status.validity
 
     def estimate_remaining(self, now: datetime) -> timedelta | None:
-        """Return the sum of each remaining stage's slowest member, or None if the group is not advancing."""
+        """Estimate the time left, or return None if the group is held up or a run has no estimate.
+
+        Stages run one after another, and each takes as long as its slowest run.
+        """
         if self.group.state not in ADVANCING_STATES:
             return None
         if self.group.pause_requested or self.is_frozen:
@@ -226,6 +231,7 @@ class GroupProgress:
             return None
         remaining = timedelta()
         for runs in self._runs_by_stage.values():
+            # The checks above have ruled out pauses and freezes, so no blocker is passed.
             estimates = [estimate_recovery_at(run, run.steps.all(), now, blocker="") for run in runs]
             stage_end = now
             for estimate in estimates:

@@ -33,13 +33,17 @@ SELECTED = {"selected": "on"}
 
 @require_http_methods(["GET", "POST"])
 def new_group(request: Request) -> HttpResponse:
-    """The proposal form. A POST that applies a preset, adds an environment or edits one only renders it again."""
+    """Show or submit the form that proposes a rollback of several environments.
+
+    A POST that only changes the form (applying a stage preset, adding or editing an environment) re-renders it.
+    """
     incident = get_incident_or_404(request)
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     rows = parse_rows(request.POST) if request.method == "POST" else _get_initial_rows(request, incident)
     add_form = AddEnvironmentForm(request.person, request.POST or None)
-    edit_action = clean_or_raise(EditActionForm(request.POST))
+    edit_action = clean_or_raise(EditActionForm(request.POST))  # its values are all empty on a real submission
     is_edit = add_form.errors or any(edit_action.values())
+
     added_environment = add_form.cleaned_data["add"] if add_form.is_valid() else None
     if added_environment:
         existing_values = rows.get(added_environment.pk, {})
@@ -57,7 +61,7 @@ def new_group(request: Request) -> HttpResponse:
             form.add_error(error)
     context = {
         "incident": incident,
-        "strip": build_header_context(incident),
+        "strip": build_header_context(incident),  # the incident header
         "form": form,
         "add_form": add_form,
         "edited_row": edit_action["edit"],
@@ -78,7 +82,10 @@ def _get_initial_rows(request: Request, incident: Incident) -> Rows:
 
 
 def _get_remaining_rows(request: Request, incident: Incident) -> Rows:
-    """Return prefilled rows for the unsuccessful members of the group whose ID is in the `again` query parameter."""
+    """Return form values, by environment, for retrying the runs of an earlier rollback group that did not succeed.
+
+    The `again` query parameter has that group's ID.
+    """
     group_ids = parse_ids([request.GET["again"]])
     progress = get_progress_or_404(request, group_ids[0]) if group_ids else None
     if progress is None or progress.group.incident_id != incident.pk:

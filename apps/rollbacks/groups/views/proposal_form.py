@@ -100,15 +100,20 @@ class GroupProposalForm:
     def __init__(
         self, incident: Incident, person: Person, rows: Rows, *, preset: str = "", is_submitted: bool = False
     ) -> None:
+        """Build a subform for each environment in `rows` in which the person may propose a rollback.
+
+        `rows` maps environment IDs to field values. `preset` names a predefined assignment of environments to stages.
+        """
         queryset = Environment.objects.visible_to(person).active().select_related("service", "live", "desired")
-        by_id = queryset.in_bulk(rows)
-        listed = [by_id[environment_id] for environment_id in rows if environment_id in by_id]
-        environments = [environment for environment in listed if may_propose(person, environment)]
-        self.denied_environments = [environment for environment in listed if environment not in environments]
+        visible_by_id = queryset.in_bulk(rows)
+        visible = [visible_by_id[environment_id] for environment_id in rows if environment_id in visible_by_id]
+        environments = [environment for environment in visible if may_propose(person, environment)]
+        self.denied_environments = [environment for environment in visible if environment not in environments]
         self.error = ""
         if preset in PRESETS:
             rows = _apply_preset(PRESETS[preset], environments, rows)
-        self._playbooks: dict[object, PlaybookOptions] = {}
+
+        self._playbooks: dict[object, PlaybookOptions] = {}  # cache for _list_playbooks()
         unfinished_runs = _map_unfinished_runs(environments)
         self.members = [
             MemberForm(
@@ -134,15 +139,18 @@ class GroupProposalForm:
 
     @property
     def presets(self) -> list[tuple[str, str, bool]]:
-        """The name and label of each distinct preset, and whether it is the current order."""
-        environments = [member.environment for member in self.members]
+        """The (name, label, is_current) of each preset, which is a predefined assignment of environments to stages.
+
+        Duplicates are detected over all listed environments; `is_current` considers only the selected ones.
+        """
+        all_environments = [member.environment for member in self.members]
         selected_environments = [member.environment for member in self.selected]
         current_stages = [member.values["stage"] for member in self.selected]
 
         seen_orders = []
         choices = []
         for name, preset in PRESETS.items():
-            order = preset.assign(environments)
+            order = preset.assign(all_environments)
             if order in seen_orders:  # an earlier preset assigns the same stages
                 continue
             seen_orders.append(order)

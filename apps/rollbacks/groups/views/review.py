@@ -45,7 +45,10 @@ def collect(
     list_values: Callable[[MemberProgress], Iterable[T]],
     key: Callable[[T], Hashable] = repr,
 ) -> list[SharedItem[T]]:
-    """Return each distinct value with the members that have it, in order of first appearance."""
+    """Return each distinct value with the members that have it, in order of first appearance.
+
+    Values with the same `key` count as one. The default, `repr`, also works for unhashable values such as dicts.
+    """
     first_values: dict[Hashable, T] = {}
     owners: dict[Hashable, list[MemberProgress]] = defaultdict(list)
     for member in members:
@@ -68,7 +71,7 @@ def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem
 
 
 def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Rollback]]:
-    """Return one run for each distinct pair of replaced and restored code."""
+    """Group the rollbacks that go from the same code to the same code, with one run representing each group."""
 
     def list_release_changes(member: MemberProgress) -> list[Rollback]:
         run = member.run
@@ -78,13 +81,14 @@ def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Roll
 
 
 def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberProgress]]:
-    """Return one member for each distinct way in which members stopped."""
+    """Group stopped rollbacks by their state and failure message. Each item's value is one example from its group."""
 
     def get_failure_key(member: MemberProgress) -> Hashable:
         lines = member.failure.lines if member.failure else [member.run.reason]
         return (member.run.state, *lines)
 
     failures = collect(stopped, lambda member: [member], key=get_failure_key)
+    # `stopped` may be only part of the rollback group, so never label an item as applying to all environments.
     return [SharedItem(failure.value, failure.members, applies_to_all=False) for failure in failures]
 
 
@@ -128,6 +132,7 @@ def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
 
 
 def _list_schema_verdicts(member: MemberProgress) -> list[SchemaVerdictSpec]:
+    """Return the plan's database compatibility assessment as a list, which is empty if the schema has not changed."""
     verdict = schema_compatibility.get_plan_verdict(member.plan)
     if not verdict:
         return []
@@ -141,10 +146,11 @@ def _list_precautions(member: MemberProgress) -> list[Sequence[str]]:
 
 
 def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
-    """Return the plan's display context. The target is named by version, since its ID differs in each environment."""
+    """Return the display context of one environment's rollback plan."""
     run = member.run
     plan = member.plan
     rows = [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]]
+    # Replace the target's environment-specific reference with its version, so that equivalent plans compare equal.
     for row in rows:
         words = row["detail"].split(" ")
         display_words = [run.target.version if word == run.target.reference else word for word in words]
@@ -153,7 +159,7 @@ def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[
         "playbook": f"{run.revision.playbook.name}, revision {run.revision.number}",
         "rows": rows,
         "stages": formatting.build_stage_rows(plan),
-        "left_out": plan.get("left_out", []),
-        "stays": plan["stays"],
+        "left_out": plan.get("left_out", []),  # omitted steps
+        "stays": plan["stays"],  # what the plan does not revert
         "exit_options": formatting.list_exit_options(plan),
     }

@@ -34,14 +34,16 @@ TOPIC = "rollback-group"  # keyed by the audience's first visible member, agains
 
 
 def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dict[str, object]:
-    """Return the context for all viewers with this internal visibility."""
+    """Return the part of a rollback group's page context that is the same for all viewers with this visibility."""
     group = progress.group
     members = progress.members
     now = timezone.now()
-    sections = review.list_approval_sections(members)
+    approval_sections = review.list_approval_sections(members)
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
     requests = [member.run.approval_request for member in members]
     open_requests = [request for request in requests if request.state == ApprovalState.OPEN]
+    # Each section's value is an approval card, whose "names" maps roles to their labels.
+    role_labels: dict[str, str] = {} if group.approved_at else approval_sections[0].value["names"]
     return {
         "group": group,
         "incident_url": get_label(group.incident, visibility).url,
@@ -49,13 +51,14 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "summary": describe_progress(progress),
         "remaining": progress.estimate_remaining(now),
         "freezes": _list_freezes(progress),
-        "runs_ahead": _list_runs_ahead(progress, now),
+        "runs_ahead": _list_runs_ahead(progress, now),  # other rollbacks that must finish first
         "failures": review.list_failures(progress.stopped),
         "stale_members": [member for member in members if member.is_stale],
-        "approval_sections": sections,
+        "approval_sections": approval_sections,
         "most_urgent_request": min(open_requests, key=lambda request: request.current_deadline, default=None),
+        # Warn approvers of approval controls that were recently weakened.
         "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
-        "review": None if group.approved_at else review.build_review(members, role_labels=sections[0].value["names"]),
+        "review": None if group.approved_at else review.build_review(members, role_labels=role_labels),
         "code_changes": review.list_code_changes(members),
         "entries": _list_entries(progress),
     }
@@ -76,8 +79,9 @@ def render_fragments(key: str, audience: str) -> str:
 
 
 def _list_runs_ahead(progress: GroupProgress, now: datetime) -> list[tuple[MemberProgress, RunAhead]]:
-    """Return the runs that the first stage would wait for. One query if there are none."""
-    if progress.group.current_stage or progress.group.finished_at:
+    """Pair each of the group's rollbacks with any unrelated run that it must wait for. One query if there are none."""
+    has_started = progress.group.current_stage > 0
+    if has_started or progress.group.finished_at:
         return []
     other_runs = Rollback.objects.active().exclude(group=progress.group)
     environment_ids = [member.run.environment_id for member in progress.members]
@@ -116,5 +120,5 @@ def _list_entries(progress: GroupProgress) -> list[Entry]:
     )
     events = Event.objects.for_incident(group.incident_id).filter(is_relevant, seq__isnull=False)
     latest_events = events.exclude(kind__in=list_verbose_kinds()).order_by("-seq")[:MAX_EVENTS_READ]
-    folded_events = fold_member_events(latest_events, runs)
-    return [build_entry(event) for event in folded_events[:MAX_ENTRIES]]
+    merged_events = fold_member_events(latest_events, runs)  # one event for similar ones in several environments
+    return [build_entry(event) for event in merged_events[:MAX_ENTRIES]]

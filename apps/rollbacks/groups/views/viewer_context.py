@@ -32,8 +32,9 @@ from apps.rollbacks.states import RollbackState
 
 
 def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str, object]:
-    """Return the viewer's ballot, controls and choices. Every viewer reloads it after every event."""
-    group, person = progress.group, request.person
+    """Return the viewer-specific context of a rollback group's page. It is rebuilt for each viewer on every event."""
+    group = progress.group
+    person = request.person
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
     return {
         "group": group,
@@ -46,7 +47,7 @@ def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str,
         "cancel_dialog": build_cancel_dialog(progress.status),
         "choices": _build_choices(person, progress) if group.state == RollbackState.NEEDS_OPERATOR else None,
         "propose_again": find_proposal_for_remaining(person, progress),
-        "submitted": {"accepts": [], "confirm": "", "note": ""},
+        "submitted": {"accepts": [], "confirm": "", "note": ""},  # the approval form's initial values
     }
 
 
@@ -87,22 +88,27 @@ def _has_reached_target(member: MemberProgress) -> bool:
 
 
 def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object]:
-    """Return what the viewer's decision would cover and what it requires, or why they cannot decide."""
+    """Return the context of the approval form for a group of rollbacks.
+
+    Each rollback has its own approval request, and one decision covers all those that the viewer may act on.
+    """
     person = request.person
     group = progress.group
-    requests = [run.approval_request for run in progress.status.members]
-    prefetch_related_objects(requests, "slots", "votes")
-    vote_scope = joint_votes.get_vote_scope(person, requests, now=database_now())
+    approval_requests = [run.approval_request for run in progress.status.members]
+    prefetch_related_objects(approval_requests, "slots", "votes")
+    vote_scope = joint_votes.get_vote_scope(person, approval_requests, now=database_now())
+    required_votes = [assignment for _request, assignment in vote_scope.assignments]  # those the viewer would cast
 
     covered_members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    statements = review.collect(covered_members, _list_losses_and_risks)
-    labels = {statement.value: statement.label for statement in statements}
+    # Label each data loss and risk with the environments that it applies to.
+    warnings = review.collect(covered_members, _list_losses_and_risks)
+    environments_by_warning = {warning.value: warning.label for warning in warnings}
     role_labels = get_role_names(group.organisation_id)
-    roles = [role_labels.get(assignment.role, assignment.role) for _, assignment in vote_scope.assignments]
+    roles = [role_labels.get(vote.role, vote.role) for vote in required_votes]
     distinct_roles = list(dict.fromkeys(roles))
 
-    votes = (vote for joint_request in requests for vote in joint_request.votes.all())
-    has_voted = any(vote.person_id == person.pk for vote in votes)
+    existing_votes = (vote for approval in approval_requests for vote in approval.votes.all())
+    has_voted = any(vote.person_id == person.pk for vote in existing_votes)
     needs_sign_in = bool(vote_scope.permission) and not has_recent_sign_in(request)
     needs_acknowledgement = bool(vote_scope.confirm or vote_scope.losses or vote_scope.risks)
     if progress.is_stale:
@@ -115,21 +121,21 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     covered_environments = [member.run.environment for member in covered_members]
     return {
         "can_vote": bool(vote_scope.permission),
-        "can_reject": bool(vote_scope.assignments),
+        "can_reject": bool(required_votes),
         "verb": _get_verb(vote_scope, progress.status),
         "status_text": status_text,
         "covered_count": len(vote_scope.requests),
         "covered_environments": format_environments(covered_environments, len(vote_scope.requests)),
         "roles": join_names(distinct_roles, "and") if distinct_roles else "",
-        "losses": [(loss, labels.get(loss, "")) for loss in vote_scope.losses],
-        "risks": [(risk, labels.get(risk, "")) for risk in vote_scope.risks],
+        "losses": [(loss, environments_by_warning.get(loss, "")) for loss in vote_scope.losses],
+        "risks": [(risk, environments_by_warning.get(risk, "")) for risk in vote_scope.risks],
         "dependents": _list_dependent_names(person, progress) if vote_scope.permission else [],
-        "confirm": vote_scope.confirm,
+        "confirm": vote_scope.confirm,  # the text that the viewer must type, if any
         "reauth_methods": get_methods(request.user) if needs_sign_in else None,
         "needs_input": needs_sign_in or needs_acknowledgement,
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
-        "deadline_request": min(requests, key=lambda joint_request: joint_request.current_deadline),
+        "deadline_request": min(approval_requests, key=lambda approval: approval.current_deadline),
     }
 
 
@@ -145,8 +151,11 @@ def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
 
 
 def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
-    """Return the verb for the viewer's decision. It is "Start" if their confirmation is all that the group needs."""
-    if vote_scope.assignments:  # the viewer fills an approver slot
+    """Return the label of the viewer's decision button.
+
+    An approver sees "Approve". Anyone else only confirms the plans, and sees "Start" if nothing more is outstanding.
+    """
+    if vote_scope.assignments:  # the viewer would cast a required vote
         return "Approve"
     other_requests = [run.approval_request for run in status.members if run.approval_request not in vote_scope.requests]
     return "Start" if all(map(joint_votes.is_satisfied, other_requests)) else "Confirm"
@@ -183,11 +192,12 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
 
 
 def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:
-    """Return the viewer's options while a member is stuck or has failed."""
+    """Return the context for deciding whether to start the next stage after one of the group's rollbacks stopped."""
     status = progress.status
     awaiting_operator = [member for member in progress.stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
     return {
         "stuck": [member for member in awaiting_operator if member.failure],
         "next_stage": status.group.current_stage + 1 if status.is_blocked else None,
+        # The person must be authorised, and the group's state must allow it. A denial is falsy and has a reason.
         "continue_permission": permissions.may_control(person, status) and permissions.can_continue(status),
     }
