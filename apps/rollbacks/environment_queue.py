@@ -15,9 +15,9 @@ from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 
 def list_runs_ahead(rollback: Rollback) -> list[Rollback]:
     """Return the environment's other runs that have started, have reserved it or were approved earlier. One query."""
-    if rollback.reserved:
+    if rollback.reserved:  # it already holds the environment
         return []
-    approved_at = rollback.approved_at or Now()
+    approved_at = rollback.approved_at or Now()  # an unapproved run would join the end of the queue
     is_queued_ahead = Q(state=RollbackState.QUEUED) & (Q(reserved=True) | Q(approved_at__lt=approved_at))
     is_ahead = Q(state__in=sorted(EXCLUSIVE_STATES)) | is_queued_ahead
     return list(Rollback.objects.filter(is_ahead, environment_id=rollback.environment_id).exclude(pk=rollback.pk))
@@ -29,7 +29,7 @@ def find_blocking_run(rollback: Rollback) -> Rollback | None:
 
 
 def is_only_monitoring(run: Rollback) -> bool:
-    """Return True if the run has made all its changes and is waiting for a check's hold time to pass."""
+    """Return True if the run has made all its changes and is waiting for a check to keep passing for long enough."""
     stopped = run.pause_requested or run.cancel_requested or run.compensating
     if run.state != RollbackState.RUNNING or stopped:
         return False
@@ -37,8 +37,8 @@ def is_only_monitoring(run: Rollback) -> bool:
     if not remaining_steps:
         return False
     current_step = remaining_steps[0]
-    is_holding = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
-    return is_holding and all(map(_is_passive_step, remaining_steps))
+    is_timing_check = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
+    return is_timing_check and all(map(_is_passive_step, remaining_steps))  # only checks and notifications remain
 
 
 def list_remaining_steps(run: Rollback) -> list[Step]:

@@ -49,6 +49,7 @@ STARTED_MANUAL_STATES = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepSta
 
 def decide(run: RunSnapshot, now: datetime) -> Decision:
     """Return the run's next action. `now` is the database time."""
+    # Before anything else, find out what happened to any request whose outcome is unknown.
     for step in run.steps:
         for attempts in (*step.attempts.values(), *step.undo_attempts.values()):
             if any(attempt.state in OPEN_ATTEMPT_STATES for attempt in attempts):
@@ -95,7 +96,7 @@ def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
 
 
 def _is_undo_pending(step: StepSnapshot, now: datetime) -> bool:
-    """Return True if the step's undo was accepted and may still take effect."""
+    """Return True if the provider accepted an undo of all that the step applied, and time remains to verify it."""
     applied_parts = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
     if not applied_parts or step.compensated:
         return False
@@ -113,7 +114,7 @@ def _awaits_verification(step: StepSnapshot, now: datetime) -> bool:
 def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
     """Return the action for the first unfinished step, or finish the run if none is left.
 
-    An unattended drill undoes its changes first, whether its steps succeeded or not.
+    An unattended drill (a rehearsal) always undoes its changes before it finishes, whether it succeeded or not.
     """
     for step in run.steps:
         if step.state in DONE_STEP_STATES:
@@ -127,15 +128,17 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
             if should_undo and any(map(_needs_undo, run.steps)):
                 return StartCompensation()
             return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
-        return _count_rows_first(run, step, _decide_for_step(step, now))
+        decision = _decide_for_step(step, now)
+        return _count_rows_first(run, step, decision)  # baseline row counts must precede any change
     if run.is_unattended_drill and any(map(_needs_undo, run.steps)):
         return StartCompensation()
     return _finish_after_cleanup(run, now, Finish(RollbackState.SUCCEEDED))
 
 
 def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) -> Decision:
-    """Take all baseline row counts before starting any step that may change something."""
-    must_count_first = step.kind != "check" or step.to_count  # a check changes nothing, but may compare counts
+    """Return `decision`, unless it would start `step` while a row count check still lacks its baseline (`to_count`)."""
+    # Any step but a check may change data. A check needs the baselines only if it compares row counts itself.
+    must_count_first = step.kind != "check" or step.to_count
     if isinstance(decision, BeginStep) and must_count_first:
         for candidate in run.steps:
             if candidate.to_count and candidate.state == StepState.PENDING:
@@ -144,7 +147,7 @@ def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) 
 
 
 def _finish_after_cleanup(run: RunSnapshot, now: datetime, finish: Finish) -> Decision:
-    """End the run, but only after every toggle that it turned on is off again."""
+    """End the run, but only after every toggle that it turned on, such as maintenance mode, is off again."""
     step = find_next_cleanup_step(run.steps)
     if step is None:
         return finish
@@ -185,14 +188,18 @@ def _decide_step_start(step: StepSnapshot) -> Decision:
 
 
 def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
-    """Return the action for the step's first unapplied part, or verify the step if all parts are applied."""
+    """Return the action for the step's first unapplied part, or verify the step if all parts are applied.
+
+    A part is one of the step's separate provider requests, such as one feature flag.
+    """
     for part in step.parts:
         attempts = step.attempts.get(part, ())
-        was_already_satisfied = part in step.already
+        was_already_satisfied = part in step.already  # in the desired state without a request
         if was_already_satisfied or _has_effect(attempts):
             continue
-        # An operator's retry resets the count, so only later attempts make this an automatic retry.
-        is_automatic_retry = bool(attempts) and attempts[-1].number > step.count_reviewed("apply", part)
+        # An optional step's retry deadline (`tried_until`) does not stop a first attempt or an operator's retry.
+        attempts_before_operator_retry = step.count_reviewed("apply", part)
+        is_automatic_retry = bool(attempts) and attempts[-1].number > attempts_before_operator_retry
         is_past_deadline = step.tried_until is not None and now >= step.tried_until
         if is_automatic_retry and is_past_deadline:
             return Fail(step.position, _describe_last_attempt(attempts), attempts[-1].cause)
@@ -204,9 +211,9 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
 def _decide_attempt(
     step: StepSnapshot, attempts: Sequence[AttemptSnapshot], now: datetime, send: Send | Undo
 ) -> Decision:
-    """Decide whether to send, wait, fail or escalate, based on a part's last attempt.
+    """Decide whether to `send` a provider request, wait, fail or ask an operator, given its previous `attempts`.
 
-    Attempts that precede an operator's retry do not count.
+    An operator's retry starts afresh, so attempts before it do not count.
     """
     last_attempt = attempts[-1] if attempts else None
     attempt_kind = "compensate" if isinstance(send, Undo) else "apply"
@@ -214,7 +221,7 @@ def _decide_attempt(
     if last_attempt is None or last_attempt.number <= reviewed_count:
         return send
     cause = last_attempt.cause
-    if cause and causes.is_fixable(cause):
+    if cause and causes.is_fixable(cause):  # such as rejected credentials, which retrying alone cannot fix
         return AskOperator(step.position, causes.describe_with_advice(cause), cause)
     is_final = not last_attempt.retryable
     is_outcome_unknown = is_final and last_attempt.state == AttemptState.CONFLICT
@@ -231,22 +238,22 @@ def _decide_attempt(
 
 
 def _describe_last_attempt(attempts: Sequence[AttemptSnapshot]) -> str:
-    """Return the provider's response and, if the attempt was reconciled, what that concluded."""
+    """Return the last attempt's message and its `verdict`: what a later check of an ambiguous outcome concluded."""
     *earlier_attempts, last_attempt = attempts
     has_unknown_outcome = any(attempt.state == AttemptState.CONFLICT for attempt in earlier_attempts)
     if has_unknown_outcome and last_attempt.state in NO_EFFECT_STATES:
-        # The adapter's message may say that nothing was changed. That is true of this attempt, but not known of the
-        # step, so it is shown only with the attempt.
+        # Omit the adapter's message. It may say "nothing was changed", which an earlier attempt could make untrue.
         failure = causes.describe(last_attempt.cause) if last_attempt.cause else "The last attempt failed."
         return f"{failure} An earlier attempt may have taken effect."
     return f"{last_attempt.message} {last_attempt.verdict}".strip()
 
 
 def _describe_exhausted_retries(attempts: Sequence[AttemptSnapshot], attempt_count: int) -> str:
-    """Summarise a series of attempts by its last error, and by its length if that error never varied."""
+    """Explain why retries stopped. If all `attempt_count` attempts had the same error, say so in one sentence."""
     cause = attempts[-1].cause
-    stopped = f"Automatic retries stopped after {attempt_count} attempt{'' if attempt_count == 1 else 's'}."
-    if cause is None or cause["status"] is None:
+    noun = "attempt" if attempt_count == 1 else "attempts"
+    stopped = f"Automatic retries stopped after {attempt_count} {noun}."
+    if cause is None or cause["status"] is None:  # no response status to report
         return f"{stopped} Last error: {_describe_last_attempt(attempts)}"
     if all(attempt.cause == cause for attempt in attempts[-attempt_count:]):
         return f"{causes.describe(cause, attempt_count)} Automatic retries stopped."
@@ -263,7 +270,10 @@ def _has_effect(attempts: Sequence[AttemptSnapshot]) -> bool:
 
 
 def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
-    """Undo the applied steps in reverse order, then fail the run, unless it is a drill whose steps succeeded."""
+    """Return the next action of a run that is undoing its steps, last step first.
+
+    Once all are undone, the run fails. An unattended drill always undoes its steps, so it can still succeed.
+    """
     for step in sorted(run.steps, key=lambda step: step.position, reverse=True):
         if not _needs_undo(step):
             continue
@@ -273,7 +283,7 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
             if not was_applied or _has_effect(undo_attempts):
                 continue
             decision = _decide_attempt(step, undo_attempts, now, Undo(step.position, part))
-            if isinstance(decision, Fail):
+            if isinstance(decision, Fail):  # a failed undo leaves the change in place
                 return AskOperator(step.position, decision.message, decision.cause)
             return decision
         return VerifyUndo(step.position)
@@ -326,7 +336,7 @@ def list_cleanup_steps(toggle_step: StepSnapshot, steps: Sequence[StepSnapshot])
 
 
 def is_cleanup_needed(cleanup_step: StepSnapshot, steps: Sequence[StepSnapshot]) -> bool:
-    """Return True if the toggle that this step turns off is on, or may be turned on before the step runs."""
+    """Return True if the toggle that this step turns off, such as maintenance mode, is on or may yet be turned on."""
     for toggle_step in steps:
         if not _is_cleanup_for(cleanup_step, toggle_step) or _is_turned_off(toggle_step, steps):
             continue
@@ -337,7 +347,7 @@ def is_cleanup_needed(cleanup_step: StepSnapshot, steps: Sequence[StepSnapshot])
 
 
 def _may_be_on(step: StepSnapshot) -> bool:
-    """Return True if the step turned its toggle on, or may have."""
+    """Return True if the step may have turned on a toggle, such as maintenance mode, and was not undone."""
     if not step.turns_on or step.compensated:
         return False
     is_started_manual_step = step.kind == "human" and step.state in STARTED_MANUAL_STATES

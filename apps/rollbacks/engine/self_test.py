@@ -94,7 +94,7 @@ def has_stuck_run() -> bool:
 
 
 def _run_no_op() -> bool:
-    """Lease this worker's row and write to it under the fencing token. Return False if it cannot be leased."""
+    """Exercise a run's lease and write path on this worker's own row. Return False if the row cannot be leased."""
     _check_run_tables()
     worker_row = Worker.objects.filter(owner=lease.get_owner_id())
     worker_id = worker_row.values_list("pk", flat=True).first()
@@ -105,7 +105,7 @@ def _run_no_op() -> bool:
         return False
     try:
         with lease.Heartbeat(worker_lease), lease.fenced(worker_lease):
-            # An update in place still succeeds on a full disk. Random bytes do not compress, so they need a new page.
+            # Detect a full disk. A small update could reuse a page, so write incompressible bytes that need a new one.
             worker_row.update(self_test_padding=os.urandom(PADDING_BYTES))
             worker_row.update(self_test_padding=None, self_test_passed_at=Now(), self_test_failure="")
     finally:
@@ -118,6 +118,7 @@ def _check_run_tables() -> None:
     lease.acquire(NO_RUN_ID)  # runs the lease's UPDATE, which matches no row
     with connection.cursor() as cursor:
         for model in (Attempt, Event):
+            # EXPLAIN checks the privilege and takes the table lock without inserting.
             cursor.execute(f"EXPLAIN INSERT INTO {model._meta.db_table} DEFAULT VALUES")  # nosec B608 # constants only
 
 

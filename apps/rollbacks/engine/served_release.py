@@ -22,14 +22,15 @@ def record_restored_release(run: Rollback, deployment: Deployment) -> None:
 
 
 def _is_recorded(run: Rollback) -> bool:
-    """Return whether the run has already recorded its target as live, by a pin or by an event."""
-    if run.environment.pins.filter(rollback_id=run.pk).exists():  # possibly on the provider's copy of the target
+    """Return whether the run has already recorded that its target deployment went live."""
+    # Recording it can pin the environment. Match the pin by run, since it may name the provider's copy of the target.
+    if run.environment.pins.filter(rollback_id=run.pk).exists():
         return True
     went_live_events = Event.objects.filter(
         organisation_id=run.organisation_id,
         kind=WENT_LIVE.name,
         subject_kind="deployment",
-        subject_id__in=[str(pk) for pk in (run.target_id, *run.target.merged_ids)],
+        subject_id__in=[str(pk) for pk in (run.target_id, *run.target.merged_ids)],  # including merged duplicates
         incident_id=run.incident_id,
         occurred_at__gte=run.approved_at,
     )

@@ -24,7 +24,8 @@ SHARED_SETTINGS = (
 def get_fingerprints() -> dict[str, str]:
     """Return a fingerprint of each setting's value, since some values are secret."""
     values = {name: os.environ.get(name, "").strip() for name in SHARED_SETTINGS}
-    values["RETENTION_DAYS"] = ",".join(settings.RETENTION_DAYS)  # the variable also has a deprecated name
+    # Read this one from the settings, because it can also be set under a deprecated variable name.
+    values["RETENTION_DAYS"] = ",".join(settings.RETENTION_DAYS)
     return {name: salted_hmac(name, value).hexdigest()[:12] for name, value in values.items()}
 
 
@@ -39,6 +40,6 @@ def find_mismatches(workers: list[Worker]) -> dict[str, list[str]]:
             if name in reported and reported[name] != fingerprint
         ]
         if differing_names:
-            machine, _, _ = worker.owner.partition("|")
+            machine, _, _ = worker.owner.partition("|")  # "hostname|boot ID|…"
             mismatches[machine] = differing_names
     return mismatches

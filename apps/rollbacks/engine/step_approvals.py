@@ -76,7 +76,9 @@ def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
             f"This approval request no longer applies to {rollback.reference}. Nothing was changed. Reload the page.",
             state=rollback.state,
         )
-    if paused_runs.has_made_changes(rollback):  # until then, only the start's own approvers can authorise the run
+    # Approving a step also extends the run's own approval, but only once the run has changed something. Otherwise a
+    # step's approvers could start a run whose approval has expired.
+    if paused_runs.has_made_changes(rollback):
         paused_runs.renew_approval(rollback)
     step.agreement = StepApprovalState.GRANTED
     step.message = ""
@@ -125,11 +127,11 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     steps = list(step.rollback.steps.prefetch_related("attempts"))
     spec = load_planned_steps(step.rollback)[step.position].spec
     facts = []
-    if step.kind != "gate":
+    if step.kind != "gate":  # a gate only waits for approval
         facts.append(Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}"))
     if undo := spec.get("undo"):
         facts.append(Fact("Undo", undo))
-    applied_range = format_ranges(summarise_effects(steps).applied)
+    applied_range = format_ranges(summarise_effects(steps).applied)  # a single step number, or ranges of them
     noun = "Step" if applied_range.isdigit() else "Steps"
     facts.append(Fact("Completed steps", f"{noun} {applied_range}" if applied_range else "None"))
     completed_actions = [other for other in steps if other.kind == "action" and other.state == StepState.SUCCEEDED]
@@ -143,6 +145,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
 
 
 def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalRequest:
+    """Create the step's approval request from the requirement stored in the approved plan."""
     requirement = spec["approvals"]
     return lifecycle.request_approval(
         organisation=run.organisation,
@@ -161,7 +164,7 @@ def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalReques
         environment=run.environment,
         losses=list_step_losses(spec),
         risks=spec.get("risks", ()),
-        confirm=run.service.slug if is_irreversible(spec) else "",
+        confirm=run.service.slug if is_irreversible(spec) else "",  # the text that approvers must type
         rule_reason=requirement["because"][:300],
     )
 

@@ -25,7 +25,7 @@ def build_report() -> list[dict[str, object]]:
     report = []
     for task in PERIODIC_TASKS:
         if failures := task.tracker.list_persistent():
-            oldest = failures[0]
+            oldest = failures[0]  # a failure of the whole task comes before those of single items
             since = f"{oldest.since:%Y-%m-%d %H:%M} UTC"
             report.append(asdict(FailingTask(task.name, len(failures), oldest.item, oldest.error_type, since)))
     return report

@@ -54,7 +54,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         cause = leased_run.build_cause(position, verification.cause, "verification")
         has_failed = verification.status is VerificationStatus.VIOLATED or causes.is_fixable(cause)
         if has_failed or seconds_left <= 0:
-            step.undo_until = now
+            step.undo_until = now  # expire the deadline, so that the undo no longer counts as pending
             if not run.cancel_requested:
                 run_end.mark_needs_operator(run, step, _describe_unverified_undo(planned_step, verification), cause)
             seconds_left = 0.0
@@ -77,13 +77,21 @@ def _get_accepted_undo_calls(leased_run: LeasedRun, planned_step: PlannedStep) -
 def _verify_calls(
     leased_run: LeasedRun, planned_step: PlannedStep, calls: Mapping[str, ActionCall], journal: Journal
 ) -> Verification:
-    """Verify each part with the provider and, if traffic is switched back, at the public URL."""
+    """Verify a step's undo calls with the provider and, if traffic is switched back, at the public URL.
+
+    `calls` has one entry for each separately applied part of the step, such as each feature flag.
+    """
     access = leased_run.get_access(planned_step)
     verifications = []
     for part, call in calls.items():
         attempts = leased_run.get_attempts(planned_step.position, "compensate", part)
         attempt_context = build_attempt_context(
-            leased_run.rollback, planned_step, part, "compensate", "verification", earlier_attempts=attempts
+            leased_run.rollback,
+            planned_step,
+            part,
+            kind="compensate",
+            attempt_id="verification",
+            earlier_attempts=attempts,
         )
         with journal.capture():
             verifications.append(planned_step.provider.verify(access, call, attempt_context))
@@ -98,9 +106,10 @@ def _find_restored_release(run: Rollback, planned_step: PlannedStep, call: Actio
     """Return the release that the undo makes live again, if the step switched traffic and the release is known."""
     if not planned_step.provider.action(call.action).serves_traffic:
         return None
+    # Try the image digest first, because deployments of different images can share one provider reference.
     digest = call.parameters.get("image_digest")
     if digest and run.previous and run.previous.image_digest == digest:
-        return run.previous  # one revision can stand for several deployments, each with its own digest
+        return run.previous  # the release that was live before the run
     reference = str(call.parameters.get("deployment", ""))
     return run.environment.deployments.filter(reference=reference).first()
 

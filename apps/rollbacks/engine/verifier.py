@@ -54,7 +54,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
     else:
         verification = _verify_action(leased_run, planned_step, journal)
     if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
-        # Recording the live release reads from the database, which a deferred write cannot do.
+        # Recording the live release needs queries, so use a locked transaction instead of the write-only batch below.
         with leased_run.fenced() as run:
             served_release.record_target_live(run)
             return _record_verification(leased_run, run, position, verification, journal)
@@ -66,10 +66,12 @@ def verify(leased_run: LeasedRun, position: int) -> float:
 def _record_verification(
     leased_run: LeasedRun, run: Rollback, position: int, verification: Verification, journal: Journal
 ) -> float:
-    """Record the verification and any resulting transition. Return the seconds until the next poll."""
+    """Record the verification and any resulting transition. Return the seconds until the next poll, 0 for none."""
     step = leased_run.steps[position]
     has_progress = _apply_readings(step, verification, leased_run.planned_steps[position])
     leased_run.write_log_lines(journal, position)
+
+    # An error such as rejected credentials needs an operator, so further polling is pointless.
     cause = leased_run.build_cause(position, verification.cause, "verification")
     if cause and causes.is_fixable(cause) and verification.status is VerificationStatus.NOT_YET:
         _handle_denial(run, step, cause)
@@ -79,21 +81,24 @@ def _record_verification(
         poll_seconds = _update_hold_progress(leased_run, run, step, verification, hold_seconds)
         if poll_seconds is not None:
             return poll_seconds
+
     if verification.status is VerificationStatus.SATISFIED:
         transition_step(step, StepState.SUCCEEDED, message=verification.message)
         _record_step_result(events.STEP_SUCCEEDED, run, step)
         begin_next_step(leased_run)
-        failpoint("verified")
+        failpoint("verified")  # crash injection for tests
         return 0.0
-    # Other checks are polled until they time out, but a failed row count is final: lost rows do not come back.
+    # A violation is final for an action, and for a row count because lost rows do not come back. Other checks are
+    # polled until they time out.
     if verification.status is VerificationStatus.VIOLATED and (step.kind == "action" or verification.counts):
         _mark_failed(run, step, verification.message)
         return 0.0
+
     seconds_left = _get_seconds_left(step, _get_timeout_start(leased_run, position))
     if seconds_left <= 0:
         _handle_timeout(run, step, verification.message, cause)
         return 0.0
-    update(step, ("indicators", "proof"))
+    update(step, ("indicators", "proof"))  # the fields that _apply_readings set
     if has_progress:
         record_run_event(events.STEP_OBSERVED, run, by=SYSTEM, position=position, message=verification.message)
     return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
@@ -105,20 +110,25 @@ def _get_poll_interval(leased_run: LeasedRun, position: int) -> float:
         return provider_checks.get_poll_seconds(planned_step)
     if leased_run.steps[position].kind == "action":
         return max(POLL_SECONDS, planned_step.provider.get_rollout_poll_seconds())
-    sends_many_requests = "failing_percent" in planned_step.spec.get("check", {})  # avoid loading a failing site
+    # An error rate check sends many requests per poll, so poll it less often to spare the failing site.
+    sends_many_requests = "failing_percent" in planned_step.spec.get("check", {})
     return provider_checks.MIN_POLL_SECONDS if sends_many_requests else POLL_SECONDS
 
 
 def _update_hold_progress(
     leased_run: LeasedRun, run: Rollback, step: Step, verification: Verification, hold_seconds: float
 ) -> float | None:
-    """Track how long a check has passed continuously. Return the seconds until the next poll, or None when done."""
+    """Record one poll of a check that must pass continuously for `hold_seconds`.
+
+    Return None once it has, and otherwise the seconds until the next poll. If it can no longer do so before the step's
+    timeout, fail the step and return 0.
+    """
     previous = hold_time.parse_progress(step.hold_progress)
     progress = hold_time.apply_poll(
         previous, PASSING_BY_STATUS[verification.status], database_now(), timedelta(seconds=hold_seconds)
     )
     step.hold_progress = progress.as_row()
-    update(step, ("proof", "hold_progress"))
+    update(step, ("proof", "hold_progress"))  # "proof" holds the poll's readings, which the caller has set
     if progress.is_complete:
         return None
     started_at = _get_timeout_start(leased_run, step.position) or step.started_at or progress.polled_at
@@ -172,13 +182,15 @@ def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Jo
         serving_result = check_serving(rollback.environment, deployment)
     journal.add_line(serving_result.text)
     status = VerificationStatus.SATISFIED if serving_result.proof == "satisfied" else VerificationStatus.NOT_YET
-    return Verification(status, serving_result.text, ((MARK_BY_STATUS[status], serving_result.text),))
+    display_line = (MARK_BY_STATUS[status], serving_result.text)
+    return Verification(status, serving_result.text, readings=(display_line,))
 
 
 def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal) -> Verification:
+    """Ask the provider whether one part of the step, such as one feature flag, has taken effect."""
     attempts = leased_run.get_attempts(planned_step.position, "apply", part)
     attempt_context = build_attempt_context(
-        leased_run.rollback, planned_step, part, "apply", "verification", earlier_attempts=attempts
+        leased_run.rollback, planned_step, part, kind="apply", attempt_id="verification", earlier_attempts=attempts
     )
     with journal.capture():
         return planned_step.provider.verify(
@@ -187,7 +199,7 @@ def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, jo
 
 
 def merge_verifications(verifications: Sequence[Verification]) -> Verification:
-    """Combine per-part results. The worst status wins; all readings are kept."""
+    """Combine several results into one with the worst status. The readings (lines for display) of all are kept."""
     if not verifications:
         return Verification(VerificationStatus.SATISFIED, "No changes were needed.")
     worst_first = [VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
@@ -198,7 +210,7 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     messages = dict.fromkeys(
         verification.message for verification in verifications if verification.status is worst.status
     )
-    # Prefer a cause that an operator can fix.
+    # Prefer a cause that an operator can fix (True sorts above False).
     error_causes = [verification.cause for verification in verifications if verification.cause]
     cause = max(error_causes, key=lambda error_cause: error_cause.is_fixable, default=None)
     return Verification(worst.status, " ".join(messages), tuple(readings), cause=cause)
@@ -208,7 +220,7 @@ def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: J
     """Run a check step once, through its provider or against a URL."""
     if provider_checks.is_provider_check(planned_step):
         access = leased_run.get_access(planned_step)
-        leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)
+        leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)  # keep renewing the lease for up to this long
         with journal.capture():
             changed_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
             provider_result = provider_checks.run_provider_check(
@@ -224,10 +236,13 @@ def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: J
 
 
 def _apply_readings(step: Step, verification: Verification, planned_step: PlannedStep) -> bool:
-    """Copy the readings onto the step without saving. Return True if more of them pass than before."""
+    """Copy a verification's results onto the step without saving. Return True if more readings pass than before.
+
+    Readings are the result lines shown to users, stored in `step.proof`. Each is marked "done", "running" or "failed".
+    """
     passed_before = sum(reading["mark"] == "done" for reading in step.proof)
     step.proof = [{"mark": mark, "text": text} for mark, text in verification.readings]
-    if verification.counts:
+    if verification.counts:  # row counts, to compare with those taken before the run's changes
         step.baseline = row_counts.add_comparison(
             step.baseline, verification.counts, planned_step.spec["check"]["parameters"]
         )
@@ -237,12 +252,16 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
             "text": verification.message,
             "at": database_now().isoformat(),
         }
-        step.indicators = {**step.indicators, "serving": indicator}
-    return sum(reading["mark"] == "done" for reading in step.proof) > passed_before
+        step.indicators = {**step.indicators, "serving": indicator}  # shows whether the change has taken effect
+    passed_now = sum(reading["mark"] == "done" for reading in step.proof)
+    return passed_now > passed_before
 
 
 def _get_timeout_start(leased_run: LeasedRun, position: int) -> datetime | None:
-    """Return when a check's timeout starts if its metric lags the change by some minutes, otherwise None."""
+    """Return the delayed start of the timeout for a check on a time-windowed metric, or None for any other step.
+
+    Such a metric lags the run's last change, so the timeout starts with the first reading that reflects it.
+    """
     planned_step = leased_run.planned_steps[position]
     if not provider_checks.is_provider_check(planned_step) or not measured_window.is_windowed(planned_step):
         return None
@@ -282,7 +301,7 @@ def _mark_failed(run: Rollback, step: Step, message: str, cause: Cause | None = 
 
 def _record_step_result(event_kind: EventKind, run: Rollback, step: Step) -> None:
     details: dict[str, Any] = {"message": step.message, "state": step.state}
-    if compared_counts := step.baseline.get("compared"):
+    if compared_counts := step.baseline.get("compared"):  # the result of a row count check
         details["counts"] = compared_counts
     _record_step_event(event_kind, run, step, **details)
 

@@ -117,7 +117,7 @@ class Poller:
             self.polled_at = time.monotonic()
             try:
                 if not self.database_verified:
-                    known_keys.register_keys()
+                    known_keys.register_keys()  # raises if this process's keys differ from the installation's
                 if time.monotonic() >= self.next_heartbeat_at:
                     write_heartbeat()
                     self.next_heartbeat_at = time.monotonic() + HEARTBEAT_SECONDS
@@ -139,9 +139,10 @@ class Poller:
             self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - elapsed_seconds))
 
     def _verify_database(self) -> None:
-        """Check for a database restore before advancing anything, and again after each Postgres outage.
+        """Halt all runs if the database was restored from a backup. Checked at startup and after each Postgres outage.
 
-        While the anchors are unreadable the check repeats on every poll. Polling continues, and hints are ignored.
+        The check stays incomplete, and repeats on every poll, while the audit log's anchor files are unreadable.
+        Meanwhile, runs are advanced only by polling, and wake-up messages are ignored.
         """
         if not self.database_verified:
             self.database_verified = restore_guard.halt_if_restored()

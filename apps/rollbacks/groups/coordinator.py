@@ -77,17 +77,18 @@ def load_status(group_id: UUID) -> GroupStatus:
 
 
 def lock_group(group_id: UUID) -> GroupStatus:
-    """Lock the group's approval requests, then the group and its members, and return their current state.
+    """Lock the group's approval requests, then the group and its member runs, and return their current state.
 
-    Voting also locks a request before its subject, so the two cannot deadlock.
+    Voting takes its locks in the same order (request first), so it cannot deadlock with this.
     """
     groups = RollbackGroup.objects.filter(pk=group_id)
     joint_approval_ids = groups.values_list("joint_approval_id", flat=True)
+    # A joint approval ties the members' requests together. Replanning replaces it, so query its ID again after locking.
     while True:
         joint_id = joint_approval_ids.get()
         lock_requests(joint_id)
         if joint_approval_ids.get() == joint_id:
-            break  # otherwise the group was replanned while we waited for the lock
+            break
 
     # These queries are evaluated only for their row locks.
     step_ids = Step.objects.filter(rollback__group_id=group_id).values_list("pk", flat=True)
@@ -123,8 +124,10 @@ def _choose_action(status: GroupStatus) -> Callable[[], None] | None:
         action = _choose_stage_action(status)
     if action:
         return action
+    # Nothing can advance, so bring the stored fields up to date with the member runs.
+    is_waiting_for_user = status.is_held
     is_marked_waiting = group.waiting_since is not None
-    if status.is_held != is_marked_waiting:
+    if is_waiting_for_user != is_marked_waiting:
         return partial(_update_waiting_since, status)
     if status.derive_state() != (group.state, group.reason):
         return partial(_update_state, status)
@@ -132,7 +135,10 @@ def _choose_action(status: GroupStatus) -> Callable[[], None] | None:
 
 
 def _choose_approval_action(status: GroupStatus) -> Callable[[], None] | None:
-    """Keep the members' requests in step: once one has expired or was withdrawn, none can be granted."""
+    """Return the next action for a group of runs that awaits approval, or None if there is nothing to do.
+
+    Its member runs are approved together, so once one's request expires or is withdrawn, the others are closed too.
+    """
     pending = [member for member in status.members if member.state == RollbackState.AWAITING_APPROVAL]
     if not pending:  # all members were either approved or ended
         return partial(_record_approval, status.group) if status.unfinished else None
@@ -142,7 +148,8 @@ def _choose_approval_action(status: GroupStatus) -> Callable[[], None] | None:
     open_requests = [
         member.approval_request for member in pending if member.approval_request.state == ApprovalState.OPEN
     ]
-    if 0 < len(open_requests) < len(pending):
+    is_partly_withdrawn = 0 < len(open_requests) < len(pending)
+    if is_partly_withdrawn:
         reason = "another plan of this rollback is outdated; update the plans"
         return partial(step_requests.withdraw, open_requests, by=SYSTEM, reason=reason)
     return None
@@ -154,7 +161,7 @@ def _choose_stage_action(status: GroupStatus) -> Callable[[], None] | None:
         return None
     if reason := _get_reason_to_give_up(status):
         return partial(cancel_unstarted, status.waiting, reason)
-    if status.group.pause_requested or status.unverified:
+    if status.group.pause_requested or status.unverified:  # unverified: runs of started stages yet to succeed
         return None
     if status.group.current_stage > 0:  # the first stage has already reserved the environments
         return partial(_start_next_stage, status)
@@ -164,7 +171,7 @@ def _choose_stage_action(status: GroupStatus) -> Callable[[], None] | None:
 
 
 def _get_reason_to_give_up(status: GroupStatus) -> str:
-    """Return why the stages that have not started never will, or ""."""
+    """Return why the group's unstarted stages must be cancelled, or "" if they can still run."""
     group = status.group
     now = database_now()
     has_started = group.current_stage > 0
@@ -194,17 +201,21 @@ def _expire(members: Iterable[Rollback]) -> None:
 
 
 def _reserve_and_start(status: GroupStatus) -> None:
-    """Reserve every environment or none. A unique index rejects an environment that another run holds."""
+    """Reserve the environments of all member runs, or of none, and start the first stage.
+
+    If an environment has changed since planning, the members are cancelled instead. Raises ReservationConflictError if
+    another run holds an environment, which a unique index enforces.
+    """
     try:
         with transaction.atomic():
-            _supersede_runs_ahead(status)
+            _supersede_runs_ahead(status)  # ends earlier runs that are only monitoring
             status.group.members.update(reserved=True)
             stale_member = next(filter(lifecycle.is_stale, status.members), None)
             if stale_member:
-                transaction.set_rollback(True)  # the superseded runs continue to monitor
+                transaction.set_rollback(True)  # undo the reservations, and let those earlier runs continue
     except IntegrityError as error:
         raise ReservationConflictError from error
-    failpoint("reserved")
+    failpoint("reserved")  # crash injection for tests
     if stale_member:
         reason = f"The environment of {stale_member.reference} changed while this rollback was queued."
         cancel_unstarted(status.members, f"{reason} Create a new proposal.")
@@ -213,9 +224,9 @@ def _reserve_and_start(status: GroupStatus) -> None:
 
 
 def _supersede_runs_ahead(status: GroupStatus) -> None:
-    """End the runs that are only monitoring. Raises `ReservationConflictError` if any other run is ahead.
+    """End earlier runs in the members' environments that have made all their changes and are only monitoring.
 
-    Workers lock a run and then its incident, so all runs are locked before any incident, each in order of their IDs.
+    Raises `ReservationConflictError` if any other run is ahead of a member.
     """
     member_by_run_ahead = {}
     for member in status.members:
@@ -224,6 +235,7 @@ def _supersede_runs_ahead(status: GroupStatus) -> None:
 
     run_ids = {run.pk for run in member_by_run_ahead}
     incident_ids = {status.group.incident_id} | {run.incident_id for run in member_by_run_ahead}
+    # To avoid deadlocks, lock runs before incidents, as workers do, and each in ID order. list() runs the query.
     for rows in (Rollback.objects.filter(pk__in=run_ids), Incident.objects.filter(pk__in=incident_ids)):
         list(rows.select_for_update(no_key=True).order_by("pk").values_list("pk"))
 
@@ -248,7 +260,7 @@ def _start_next_stage(status: GroupStatus) -> None:
         if lifecycle.is_stale(member):
             cancel_unstarted([member], "The environment changed before this stage started. Create a new proposal.")
             continue
-        if verdict := describe_new_verdict(member):
+        if verdict := describe_new_verdict(member):  # its target release has since been found faulty
             cancel_unstarted([member], f"{verdict} {REPROPOSAL_ADVICE}")
             continue
         if group.current_stage > 1:  # earlier stages may take longer than the approval is valid
@@ -256,7 +268,7 @@ def _start_next_stage(status: GroupStatus) -> None:
         member.wake_at = database_now()
         member.save(update_fields=["wake_at"])
         lifecycle.begin(member, SYSTEM)
-    failpoint("before_stage_commit")
+    failpoint("before_stage_commit")  # crash injection for tests
 
 
 def _update_waiting_since(status: GroupStatus) -> None:
@@ -265,6 +277,7 @@ def _update_waiting_since(status: GroupStatus) -> None:
 
 
 def _update_state(status: GroupStatus) -> None:
+    """Store the group state derived from its member runs. When an approved group ends, update the incident too."""
     group = status.group
     derived = status.derive_state()
     transition_group(group, derived.state, reason=derived.reason)

@@ -28,10 +28,10 @@ from apps.rollbacks.states import RollbackState
 def vote_on_group(group: RollbackGroup, ballot: Ballot, *, by: Person) -> None:
     """Approve or reject all members at once. The last approval reserves the environments and starts the first stage.
 
-    The ballot names the group's hash. Raises `StaleRequestError` if any member's live release changed since planning,
-    in addition to the errors of `approvals.cast_vote`.
+    The ballot must carry the group's plan hash. Raises `StaleRequestError` if any member's live release changed since
+    planning, in addition to the errors of `approvals.cast_vote`.
     """
-    with transaction.atomic(), wake.prioritise_hints():
+    with transaction.atomic(), wake.prioritise_hints():  # on commit, wake workers before sending notifications
         status = coordinator.lock_group(group.pk)
         run_permissions.may_take_part(by, *status.members).raise_if_denied()
         try:
@@ -55,7 +55,8 @@ def pause(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     status.group.save(update_fields=["pause_requested"])
     coordinator.record_group_event(group_events.PAUSE_REQUESTED, status.group, by=by, reason=reason)
     for member in status.started:
-        if member.pause_requested:  # approving an earlier request to resume would override this pause
+        if member.pause_requested:
+            # Already paused. Withdraw any pending request to resume it, whose approval would override this pause.
             resume_requests = paused_runs.get_open_resume_requests(member)
             step_requests.withdraw(resume_requests, by=by, reason=f"{group.reference} was paused again")
         elif not member.cancel_requested:
@@ -65,9 +66,9 @@ def pause(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
 
 @transaction.atomic
 def resume(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
-    """Resume the group. After a long pause, each member's own rules apply; see `paused_runs`.
+    """Resume the group and its paused member runs. After a long pause, a run may need approval again.
 
-    A member whose approval expired before it sent anything is cancelled, so later stages wait for a decision.
+    A run whose approval expired before it sent any request is cancelled instead, so later stages wait for an operator.
     """
     status = _lock_for(group, by, permissions.may_control, permissions.can_resume)
     reason = lifecycle.clean_reason(reason)
@@ -78,7 +79,7 @@ def resume(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
         if paused_runs.is_approval_expired(member):
             lifecycle.cancel(member, by=by, reason="The approval expired before any request was sent.")
         elif member.state == RollbackState.NEEDS_OPERATOR:
-            lifecycle.clear_pause(member, by=by, reason=reason)
+            lifecycle.clear_pause(member, by=by, reason=reason)  # it still waits for the operator's decision
         else:
             lifecycle.resume(member, by=by, reason=reason)
     return _coordinate(group)
@@ -119,26 +120,31 @@ def cancel(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
 
 
 def _require_fresh_plans(status: GroupStatus, person: Person) -> None:
-    """Raise `StaleRequestError` if a plan is outdated, or `ForbiddenError` if the person could not approve anyway."""
+    """Raise `StaleRequestError` if a member's plan is outdated.
+
+    A person who may not vote gets `ForbiddenError` instead, so that they do not learn the reason.
+    """
     if reason := _describe_outdated_plans(status, get_internal_visibility(person)):
         require_participant(person, [member.approval_request for member in status.members])
         raise approvals.StaleRequestError(reason, plan_hash=status.group.plan_hash)
 
 
 def _describe_outdated_plans(status: GroupStatus, visibility: Visibility) -> str:
-    """Return why the plans cannot be approved, or "". Only visible members are named."""
+    """Return why the member runs' plans cannot be approved, or "". Only runs that the viewer may see are named."""
     prefetch_related_objects(list(status.members), "target")
     visible_members = [member for member in status.members if visibility.includes(get_scope(member))]
-    verdicts = describe_new_verdicts(status.members)
-    if visible_verdicts := [verdicts[member.pk] for member in visible_members if member.pk in verdicts]:
-        return f"{' '.join(visible_verdicts)} Your approval was not recorded. {REPROPOSAL_ADVICE}"
+    # A message for each run whose target release was found faulty after planning.
+    target_problems = describe_new_verdicts(status.members)
+    visible_problems = [target_problems[member.pk] for member in visible_members if member.pk in target_problems]
+    if visible_problems:
+        return f"{' '.join(visible_problems)} Your approval was not recorded. {REPROPOSAL_ADVICE}"
     if stale_member := next(filter(lifecycle.is_stale, visible_members), None):
         return (
             f"The environment of {stale_member.reference} changed after its plan was created, so your approval was "
             "not recorded. Update the plans and approve again."
         )
     hidden_members = [member for member in status.members if member not in visible_members]
-    if verdicts or any(map(lifecycle.is_stale, hidden_members)):
+    if target_problems or any(map(lifecycle.is_stale, hidden_members)):
         return "A plan that you cannot view is out of date, so your approval was not recorded. Contact the requester."
     return ""
 

@@ -34,7 +34,7 @@ def may_pause(person: Actor, status: GroupStatus) -> PermissionResult:
 def may_control(person: Actor, status: GroupStatus) -> PermissionResult:
     """Check whether the person may resume, continue or cancel the group: they must operate every unfinished member."""
     pause_permission = may_pause(person, status)
-    if not pause_permission:
+    if not pause_permission:  # they may operate no member at all, so the advice below to pause would be wrong
         return pause_permission
     if all(may_operate(person, member) for member in status.unfinished):
         return ALLOWED
