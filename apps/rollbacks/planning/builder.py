@@ -88,11 +88,12 @@ class ProposalInput:
 
     @property
     def read_policy(self) -> ReadPolicy:
-        """The policy for the provider reads that planning needs."""
+        """The policy that limits what planning may read from providers for steps that nobody has reviewed."""
         if self.is_dry_run and self.revision.pk != self.revision.playbook.published_id:
             # The revision is not the published one, so none of its steps counts as reviewed.
             unreviewed_steps = frozenset(step.name for step in self.definition.steps)
         else:
+            # A value that the requester typed in was not reviewed with the playbook.
             unreviewed_steps = find_steps_with_custom_inputs(self.definition, self.inputs)
         return ReadPolicy(self.environment, self.requester, unreviewed_steps, self.is_dry_run, self.runs_custom_reads)
 
@@ -131,7 +132,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     proposal_input = replace(proposal_input, definition=definition)
 
     values = build_placeholder_values(proposal_input)
-    readings: list[PartReading] = []  # filled by `plan_step`
+    readings: list[PartReading] = []  # `plan_step` adds an entry for each item whose provider state must be read
     steps = [
         plan_step(environment, step, position, values, readings)
         for position, step in enumerate(definition.steps, start=1)
@@ -171,7 +172,8 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     if risks := _collect_risks(steps):
         document["risks"] = risks
     if in_production:
-        document["production"] = {"excused_by": policy_decision.waiving_rule_id}  # enforced by Postgres
+        # Postgres requires an approval for a production change, unless this names a rule that waives it.
+        document["production"] = {"excused_by": policy_decision.waiving_rule_id}
     if is_rollback and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
     _add_playbook_sections(document, proposal_input, [*omitted, *skipped_checks], values)
@@ -202,7 +204,10 @@ def _check_providers(
     *,
     check_preconditions: bool,
 ) -> list[Finding]:
-    """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
+    """Check the target release and the providers' current state, and return the findings for approvers.
+
+    Each of `readings` is one item that a step changes, and receives its observed state. Raises if a step cannot run.
+    """
     environment = proposal_input.environment
     target = proposal_input.target
     kind = str(proposal_input.definition.kind)
@@ -219,7 +224,8 @@ def _check_providers(
         observation_findings = observe_all(readings)
     _require_feasible(readings)
 
-    # An unreadable message step has no finding of its own, but approvers must know that it cannot be sent.
+    # Steps that send a message are marked "rendered_when_sent". If one could not be read, it has no finding yet,
+    # but approvers must know that it cannot be sent.
     message_readings = [reading for reading in readings if reading.spec.get("rendered_when_sent")]
     for reading in message_readings:
         if reading.skip_reason and not reading.findings:
@@ -231,7 +237,7 @@ def _check_providers(
 def _select_steps(
     proposal_input: ProposalInput, migrations_since: Sequence[AppliedMigration], reverted: RevertedChanges
 ) -> StepSelection:
-    """Select the applicable steps and add the implicit ones. Omitted steps are neither observed nor rendered."""
+    """Select the playbook steps whose conditions hold, and add the automatic error rate and tracking issue steps."""
     environment = proposal_input.environment
     migrations = migrations_since if proposal_input.definition.kind == "rollback" else None
     incident = scope.focus_on(proposal_input.incident, environment)
@@ -267,7 +273,8 @@ def _evaluate_start_policy(
         procedure=definition.slug,
         scopes=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
         impacts=incident.impacts | get_step_impacts(steps, losses),
-        changes_production=in_production and not proposal_input.automatic,  # automatic runs always need approval
+        # This flag requires a second person. An automatic run does not need it, because it always requires approval.
+        changes_production=in_production and not proposal_input.automatic,
     )
     default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.severity)
     if proposal_input.automatic:
@@ -327,6 +334,7 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         "target": _serialize_deployment(proposal_input.target),
         "previous": _serialize_deployment(proposal_input.previous) if proposal_input.previous else None,
     }
+    # If the target is known bad or was rolled back, record why the requester selected it anyway.
     if proposal_input.reason and get_verdict(proposal_input.target):
         header["chosen_because"] = proposal_input.reason
     if is_configuration_only(proposal_input.target, proposal_input.previous, header["kind"]):
@@ -374,7 +382,8 @@ def _list_unreverted(
     """List what the plan does not revert, based on the releases' changes and what the providers declare."""
     notes: list[str] = []
     if proposal_input.definition.kind == "rollback":
-        has_database_steps = bool(schema_verdict.steps)  # these may revert the migrations that are not safe
+        # A backward-compatible migration always stays. Any other may be reverted if the plan has database steps.
+        has_database_steps = bool(schema_verdict.steps)
         for migration in schema_verdict.migrations:
             if migration.fit == Compatibility.SAFE or not has_database_steps:
                 notes.append(_describe_kept_migration(migration))

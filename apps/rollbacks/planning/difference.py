@@ -12,7 +12,10 @@ from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 
 
 def compare_plans(before: Plan | None, after: Plan) -> dict[str, object]:
-    """Return {sentences, lines} for `parts/_difference.html`. Without `before`, only a notice is returned."""
+    """Return a summary of the differences and the lines of a diff, as context for `parts/_difference.html`.
+
+    Each summary sentence has a headline ("fact") and a detail ("text"). Without `before`, there is only a notice.
+    """
     if before is None:
         return {
             "sentences": [

@@ -78,10 +78,10 @@ def _add_follow_up_checks(definition: Definition, environment: Environment, chec
             for stage in definition.verification
         )
     default_stage = Stage(
-        f"First {MONITORING_MINUTES} minutes",
-        0,
-        MONITORING_MINUTES,
-        (check_step, *_build_metric_checks(environment)),
+        title=f"First {MONITORING_MINUTES} minutes",
+        from_minutes=0,
+        until_minutes=MONITORING_MINUTES,
+        checks=(check_step, *_build_metric_checks(environment)),
     )
     return (default_stage, *definition.verification)
 
@@ -90,7 +90,7 @@ def _build_metric_checks(environment: Environment) -> list[CheckStep]:
     """Build an error rate check for each connected provider that measures real user traffic."""
     threshold = environment.error_limit_percent
     role_bindings = environment.connections.filter(role__in=METRIC_ROLES).select_related("connection")
-    upper_bound = threshold or 0.01  # no rate is below 0%
+    upper_bound = threshold or 0.01  # a check for "below 0%" could never pass
     parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": upper_bound}
     check_steps = []
     for binding in role_bindings:

@@ -62,7 +62,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, object]:
         "label": "Data loss",
         "fact": fact.rstrip("."),
         "text": detail_text,
-        "tone": "person",
+        "tone": "person",  # the style for something that needs attention
     }
 
 
@@ -74,7 +74,7 @@ def _build_database_cell(plan: PlanDocument) -> dict[str, object]:
             "label": "Data",
             "fact": "Overwritten by this plan",
             "text": "see “Cannot be undone” below",
-            "tone": "person",
+            "tone": "person",  # the style for something that needs attention
         }
 
     schema_verdict = schema_compatibility.get_plan_verdict(plan)
@@ -96,12 +96,13 @@ NON_DATA_ROLES = NOTIFICATION_ROLES | {"flags", "cache"}
 
 def _can_write_data(spec: StepSpec) -> bool:
     """Return True if the step may write to a database: directly, or through a workflow, request or manual work."""
-    if spec["kind"] == "human":
+    if spec["kind"] == "human":  # a manual step, for which only the playbook's declarations are known
         return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
     if spec["kind"] != "action" or spec["risk"] == "safe" or spec["role"] in NON_DATA_ROLES:
         return False
-    if spec["action"] in UNRESTRICTED_ACTIONS:
+    if spec["action"] in UNRESTRICTED_ACTIONS:  # these run an arbitrary workflow, request or command
         return True
+    # On a connection that stores data, any action counts unless it switches the release.
     return spec["role"] in DATA_ROLES and not spec.get("changes_release")
 
 
@@ -114,13 +115,13 @@ def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> 
             "label": "Database",
             "fact": "May be incompatible with the target",
             "text": "breaking change since the target; see below",
-            "tone": "person",
+            "tone": "person",  # the style for something that needs attention
         }
 
     count = len(schema_verdict["migrations"])
     migrations_text = "1 newer migration" if count == 1 else f"{count} newer migrations"
     is_compatible = schema_verdict["fit"] == schema_compatibility.Compatibility.SAFE
-    if schema_verdict.get("changes"):
+    if schema_verdict.get("changes"):  # found in the database itself, as opposed to declared migrations
         text = "the schema has changed since the target; see below"
     elif is_compatible:
         text = f"{migrations_text}: additive only"
@@ -144,10 +145,10 @@ def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, 
         "expect": spec.get("expect", ""),
         "by": get_executor_name(spec),
         "risk": spec.get("risk", "safe"),
-        "usual": spec["usual_seconds"],
-        "limit": spec["gives_up_seconds"],
+        "usual": spec["usual_seconds"],  # typical duration
+        "limit": spec["gives_up_seconds"],  # timeout
         "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Read-only"),
-        "first": format_step_approvers(spec, role_labels),
+        "first": format_step_approvers(spec, role_labels),  # who must approve before the step runs
         "final": is_irreversible(spec),
         "on_failure": spec["on_failure"],
     }
@@ -281,7 +282,10 @@ def is_irreversible(spec: StepSpec) -> bool:
 
 
 def list_step_losses(spec: StepSpec) -> list[str]:
-    """Return the losses that approvers accept for a step. A destructive preview replaces the generic text."""
+    """Return the descriptions of the data that a step would lose.
+
+    The provider's previews of the loss, stored under "airlock", replace the action's generic description ("lost").
+    """
     losses = list(spec.get("losses", []))
     if destructive_previews := spec.get("airlock"):
         losses += [preview["loses"] for preview in destructive_previews.values()]
@@ -291,7 +295,10 @@ def list_step_losses(spec: StepSpec) -> list[str]:
 
 
 def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
-    """Return the display context of each destructive preview. A step stores them by part, under the key "airlock"."""
+    """Return the display context of each provider's preview of the data that a step would destroy.
+
+    A step stores its previews under "airlock", keyed by the item that it changes (`part`), which may be unnamed.
+    """
     return [
         {
             **preview,

@@ -31,7 +31,7 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     for run in runs:
         verdicts = verdicts_by_release.get(run.target.release_id, []) if run.target.release_id else []
         kinds = {verdict.kind for verdict in verdicts if _applies(verdict, run)}
-        # A plan that gives a reason for its target ("chosen_because") is exempt: its approvers already see a verdict.
+        # "chosen_because" means that the target was already known to be faulty, and approvers saw the justification.
         if kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
@@ -44,7 +44,7 @@ def describe_new_verdict(run: Rollback) -> str:
 
 
 def _filter_new_causes(runs: Sequence[Rollback]) -> list[Rollback]:
-    """Return the rollbacks whose target is an incident's cause, although their plan gives it another status."""
+    """Return the rollbacks whose target was named as an incident's cause after their plan was created."""
     rollbacks = [run for run in runs if run.kind == "rollback"]
     targets = annotate_eligibility(Deployment.objects.filter(pk__in=[run.target_id for run in rollbacks]).only("pk"))
     cause_ids = {target.pk for target in targets if get_eligibility(target).status == TargetStatus.INCIDENT_CAUSE}
@@ -52,16 +52,17 @@ def _filter_new_causes(runs: Sequence[Rollback]) -> list[Rollback]:
 
 
 def _is_cause_new(run: Rollback) -> bool:
-    """Return True if the plan's findings gave the target a status other than being an incident's cause."""
-    if run.target.has_same_release(run.previous):  # the cause is the configuration that the run replaces
+    """For a run whose target is now an incident's cause, return True if the plan did not yet say so."""
+    # If the release stays the same, the fault is in the configuration that the run replaces, not in the target.
+    if run.target.has_same_release(run.previous):
         return False
     codes = {finding.get("code", "") for finding in run.plan.findings}
-    has_status = any(f"{TARGET_FINDING_PREFIX}{status}" in codes for status in TargetStatus)
-    return has_status and CAUSE_FINDING_CODE not in codes
+    has_recorded_target_status = any(f"{TARGET_FINDING_PREFIX}{status}" in codes for status in TargetStatus)
+    return has_recorded_target_status and CAUSE_FINDING_CODE not in codes
 
 
 def _applies(verdict: Verdict, run: Rollback) -> bool:
-    """Return True if the verdict counts against the run's target."""
+    """Return True if the verdict, that a release is known bad or was rolled back, counts against the run's target."""
     if not verdict.applies_to(run.environment_id):
         return False
     if verdict.kind == KNOWN_BAD or run.group_id is None:

@@ -95,6 +95,7 @@ def _is_changing_action(role: str, provider: str, action: str, risk: str) -> boo
 
     A safe action only copies or prepares, except for flag switches, which change what customers see.
     """
+    # Notifications change nothing, but the generic HTTP provider can send any request, whatever its role.
     if role in NOTIFICATION_ROLES and provider != GENERIC_HTTP_PROVIDER:
         return False
     return risk != Risk.SAFE or role == "flags" or action in FLAG_ACTIONS

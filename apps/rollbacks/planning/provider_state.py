@@ -75,9 +75,9 @@ def is_access_failure(cause: ErrorCause | None) -> bool:
 
 
 def observe_all(readings: Sequence[PartReading]) -> list[Finding]:
-    """Observe all parts concurrently and return the findings.
+    """Read the provider state of every item that the steps change, concurrently, and return the findings.
 
-    An unreadable part yields a warning, and is read again when its step starts.
+    An item that cannot be read yields a warning, and is read again when its step starts.
     """
     with ThreadPoolExecutor(MAX_CONCURRENT_READS, thread_name_prefix="planning") as pool:
         list(pool.map(_read_part, readings))
@@ -94,7 +94,7 @@ def group_observations(readings: Sequence[PartReading]) -> StepObservations:
 
 
 def _read_part(reading: PartReading) -> None:
-    """Observe one part in a pool thread and store the results on `reading`."""
+    """Read the provider's state of one item that a step changes, and store it on `reading`. Runs in a pool thread."""
     action = reading.provider.action(reading.call.action)
     try:
         if action.risk is Risk.DESTRUCTIVE and not reading.skips_preview:
@@ -148,10 +148,11 @@ def _add_destructive_preview(reading: PartReading) -> None:
 
 
 def _store_observation(reading: PartReading, action: Action, observation: Observation) -> None:
-    """Write the observed baseline and the compensating call into the step's plan entry."""
+    """Store the provider's current state ("baseline") and the call that restores it ("compensation") in the step."""
     spec = reading.spec
-    part = reading.call.part
+    part = reading.call.part  # the item that the call changes, such as one flag
     if observation.state is ObservedState.UNREADABLE:
+        # An unrepeatable action, such as sending a message, is not expected to have a state unless it moves traffic.
         should_be_readable = action.idempotency_class is not IdempotencyClass.UNREPEATABLE or action.serves_traffic
         if should_be_readable:
             reading.findings.append({"level": "warning", "text": f"Step {spec['position']}: {observation.summary}"})

@@ -43,7 +43,8 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Return a warning for each skipped check, and for the served version if it would have been verified."""
     warnings = [f"The check “{check.name}” will be skipped: {check.reason}." for check in dict.fromkeys(skipped)]
-    if moves_traffic and environment.serving and not environment.public_url:
+    has_version_endpoint = bool(environment.serving)
+    if moves_traffic and has_version_endpoint and not environment.public_url:
         warnings.append(f"The live version cannot be verified externally: {environment} has no public URL.")
     return warnings
 

@@ -46,14 +46,18 @@ class ReadPolicy:
     runs_custom_reads: bool
 
     def authorise_check(self, spec: StepSpec, provider: Provider, call: ActionCall) -> str:
-        """Return why the check may not run, or "". Audits an unreviewed check or a database query that may run."""
+        """Return why the requester may not run this check during planning, or "" if they may.
+
+        Only database queries and unreviewed steps (unpublished, or using a free-form input) are restricted. If they
+        are allowed, they are recorded in the audit log.
+        """
         is_unreviewed = spec["name"] in self.unreviewed_steps
         if not is_unreviewed and not provider.list_queries(call):
             return ""
         connection = self._get_connection(spec)
         denial_reason = self._get_denial_reason(connection) if is_unreviewed else ""
-        restricts_queries = is_unreviewed or not self.is_dry_run
-        if restricts_queries and not denial_reason:
+        is_reviewed_dry_run = not is_unreviewed and self.is_dry_run  # exempt from the restrictions on queries
+        if not is_reviewed_dry_run and not denial_reason:
             denial_reason = self._get_query_denial_reason(provider, call)
         if denial_reason:
             return denial_reason
@@ -61,7 +65,11 @@ class ReadPolicy:
         return ""
 
     def authorise_readings(self, readings: Sequence[PartReading]) -> None:
-        """Set `skip_reason` on the readings that may not run, and audit the unreviewed custom reads that may."""
+        """Set `skip_reason` on each reading of an unreviewed step that the requester may not cause.
+
+        This covers queries and requests that the playbook's author wrote. In a dry run, it also covers reads whose
+        parameters select what is read, such as a flag.
+        """
         for reading in readings:
             if reading.spec["name"] not in self.unreviewed_steps:
                 continue
@@ -71,7 +79,10 @@ class ReadPolicy:
                 self._authorise_directed_read(reading)
 
     def _authorise_custom_read(self, reading: PartReading) -> str:
-        """Return why the custom read may not run. If it may, record it in the audit log and return ""."""
+        """Authorise a query or request that the playbook's author wrote.
+
+        Return the reason if it is denied. Otherwise, record it in the audit log and return "".
+        """
         connection = self._get_connection(reading.spec)
         if reason := self._get_denial_reason(connection):
             return reason
@@ -100,7 +111,7 @@ class ReadPolicy:
 
 
 def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, object]) -> frozenset[str]:
-    """Return the names of the steps that use an input whose value the playbook does not define."""
+    """Return the names of the steps that use a free-form input whose value differs from the playbook's default."""
     placeholders = {f"inputs.{spec.name}" for spec in definition.inputs if _is_custom(spec, inputs.get(spec.name))}
     step_names = set()
     for step in definition.steps:

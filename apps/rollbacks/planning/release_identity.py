@@ -12,7 +12,10 @@ IDENTITY_PARAMETERS = ("immutable_id", "image_digest")  # named after the fields
 
 
 def add_identity_parameters(readings: Iterable[PartReading], deployments: Iterable[Deployment | None]) -> None:
-    """Set the identity parameters that an action declares, if its `deployment` is one of these deployments."""
+    """Add the immutable ID and image digest to each hosting call that targets one of these deployments.
+
+    Each is added only if the deployment has it and the action accepts it as a parameter.
+    """
     by_reference = {deployment.reference: deployment for deployment in deployments if deployment}
     for reading in readings:
         deployment = by_reference.get(str(reading.call.parameters.get("deployment")))

@@ -66,6 +66,7 @@ def find_replacement(rollback: Rollback, position: int) -> CredentialReplacement
     if connection_spec is None:
         return None
     connection = Connection.objects.filter(pk=connection_spec["id"], organisation_id=rollback.organisation_id).first()
+    # The connection's version in the plan is approved, as is a later one that an approver accepted during the run.
     approved_versions = (connection_spec["version"], rollback.accepted_versions.get(connection_spec["id"]))
     if connection is None or connection.version in approved_versions:
         return None

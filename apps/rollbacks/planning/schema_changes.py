@@ -30,7 +30,10 @@ def describe_changes(changes: Sequence[AssessedChange]) -> str:
 
 
 def explain_compatibility(evidence: CatalogueEvidence) -> str:
-    """Explain a comparison that found nothing breaking, including what that rests on."""
+    """Explain why the schema is compatible with the target release, with any caveats.
+
+    Each change either has a user's exemption, or only widened the range of values that can be stored.
+    """
     sentences = ["The schema has had no breaking change since that release."]
     if exempt_names := [assessed.change.name for assessed in evidence.changes if assessed.exemption]:
         sentences.append(f"This relies on exemptions for {format_names(exempt_names)}.")
