@@ -52,6 +52,7 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
     If no approver is required, approving starts the run without creating a vote and returns None. Raises
     `StaleRequestError` if the live release changed since planning, in addition to the errors of `approvals.cast_vote`.
     """
+    # `prioritise_hints` wakes the worker before other on-commit callbacks, such as notifications, run.
     with transaction.atomic(), wake.prioritise_hints():
         rollback = lock_with_approval_request(rollback)
         permissions.may_take_part(by, rollback).raise_if_denied()
@@ -59,7 +60,7 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
             try:
                 _require_fresh_plan(rollback)
             except approvals.StaleRequestError:
-                # Someone who may not approve gets that error instead, because a new plan would not help them.
+                # If the user may not approve anyway, raise a permission error, because replanning would not help them.
                 require_participant(by, [rollback.approval_request])
                 raise
 
@@ -90,6 +91,7 @@ def is_stale(rollback: Rollback) -> bool:
 
 
 def _require_fresh_plan(rollback: Rollback) -> None:
+    """Raise `StaleRequestError` if the target has been ruled out, or the live release has changed, since planning."""
     if verdict := describe_new_verdict(rollback):
         message = f"{verdict} Your approval was not recorded. {REPROPOSAL_ADVICE}"
         raise approvals.StaleRequestError(message, plan_hash=rollback.plan_hash, state=rollback.state)
@@ -109,6 +111,7 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
     with translate_vote_errors(approval_request):
         transition_run(rollback, RollbackState.QUEUED)
 
+    # AUTHORISED means that the run starts without approvers' votes; APPROVED means that they voted for it.
     if approval_request.break_glass_id is not None:
         event_kind = events.AUTHORISED
         rule = "break-glass"
@@ -117,7 +120,7 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
         rule_name = approval_request.rule.get("name", "the rule")
         rule = f"“{rule_name}”"
     record_run_event(event_kind, rollback, by=by, title=approval_request.title, rule=rule)
-    if rollback.group_id is None:  # a member of a group begins only when its stage does
+    if rollback.group_id is None:  # a run in a coordinated rollback waits until its stage of the group starts
         begin_or_enqueue(rollback, by)
 
 
@@ -170,10 +173,11 @@ def pause_for_expiry(rollback: Rollback) -> None:
 
 @transaction.atomic
 def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
-    """Resume a paused run. The next step's target is observed again first.
+    """Resume a paused run. The worker reads the provider's state again before the next step.
 
-    If the approval expired while the run was waiting, it stays paused until one more person approves. If it had sent
-    nothing by then, raises `ApplicationError`: it must be replanned and approved again.
+    If the approval expired during the pause:
+    - A run that has not called a provider yet must be replanned, so this raises `ApplicationError`.
+    - Any other run stays paused until another person approves. If no one else is eligible, it resumes immediately.
     """
     open_requests = step_requests.lock_open_requests(rollback)
     rollback = lock(rollback)
@@ -225,7 +229,7 @@ def clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
 def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
     """Cancel the run so that it sends no new requests.
 
-    A request in flight is reconciled first. Applied changes are kept and reported.
+    The worker first establishes the outcome of any request in flight. Applied changes are kept and reported.
     """
     open_requests = step_requests.lock_open_requests(rollback)
     rollback = lock_with_approval_request(rollback)
@@ -238,8 +242,10 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
         approvals.void(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
     elif rollback.state == RollbackState.QUEUED and environment_queue.list_runs_ahead(rollback):
+        # The run is queued behind others in its environment and has changed nothing, so cancel it immediately.
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
-        if not environment_queue.find_blocking_run(rollback):  # it was about to start, so recovery had begun
+        if not environment_queue.find_blocking_run(rollback):
+            # None of those runs blocks it, so it was about to start and the incident's recovery had already begun.
             recovery.end_after_run(rollback, reason=full_reason, by=by)
     else:  # a worker may be acting on the run, so it completes the cancellation
         rollback.cancel_requested = True

@@ -71,7 +71,7 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
         return self.filter(state__in=ACTIVE_STATES)
 
     def latest_per_environment(self) -> RollbackQuerySet:
-        """Exclude runs followed by a later run in the same environment that is active or has sent a request."""
+        """Exclude runs superseded by a later run in the same environment that is active or has called a provider."""
         later_runs = Rollback.objects.filter(
             environment=OuterRef("environment"), approved_at__gt=OuterRef("approved_at")
         )
@@ -187,10 +187,10 @@ class Rollback(OrganisationRow):
         return reverse("rollbacks:detail", args=[self.pk])
 
     def is_stale_in(self, environment: Environment) -> bool:
-        """Return whether `environment` has moved away from the release that the plan replaces."""
+        """Return whether the plan is outdated, because `environment` no longer runs the release that it replaces."""
         rolls_back_release = self.kind == "rollback" and self.target_id != self.previous_id
         if rolls_back_release and environment.desired_id is not None:
-            # During a rollout, the release to roll back from may be the desired one instead of the live one.
+            # A rollout is in progress (`desired`), so the release to replace may be the incoming one, not the live one.
             return environment.rollback_source(self.target) != self.previous
         return environment.live_id != self.previous_id
 

@@ -71,7 +71,7 @@ def start_wait(rollback: Rollback) -> None:
 
 
 def renew_approval(rollback: Rollback) -> None:
-    """Restart the approval's validity period and discard the time that the locked run has waited."""
+    """Restart the approval's validity period and reset the run's accumulated wait time. The caller locks the run."""
     rollback.approval_renewed_at = database_now()
     is_waiting = rollback.pause_requested or rollback.state == RollbackState.NEEDS_OPERATOR
     rollback.paused_at = rollback.approval_renewed_at if is_waiting else None

@@ -18,9 +18,9 @@ def may_propose(person: Actor, scope: Environment | Rollback) -> PermissionResul
 
 
 def may_take_part(person: Actor, *runs: Rollback) -> PermissionResult:
-    """Check whether the person may view internal details of, propose or approve at least one of the runs.
+    """Check whether the person has permission to see internal details, propose or approve for any of the runs.
 
-    Only such a person may learn why their vote is refused. Each run's approval rule decides whether it counts.
+    This only controls who may learn why a vote is refused. Each run's approval rule decides whether the vote counts.
     """
     for run in runs:
         codes = (permission_codes.SEE_INTERNAL, permission_codes.PROPOSE, run.approval_request.required_permission)

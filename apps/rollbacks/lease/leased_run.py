@@ -102,10 +102,10 @@ class LeasedRun:
 
     @contextmanager
     def fenced(self) -> Iterator[Rollback]:
-        """Open a transaction that locks the run's row and checks the fencing token. Raises `LeaseLostError`.
+        """Open a transaction that locks the run's row. Raises `LeaseLostError` if another worker has taken over.
 
-        `steps` and `attempts` are current within it; write to those same instances. Batched writes are sent to Postgres
-        together at the end.
+        Inside it, `self.steps` and `self.attempts` are up to date; modify those instances instead of reloading them.
+        Batched writes are sent to Postgres together at the end.
         """
         self.flush()
         self._last_write_at = None
@@ -118,7 +118,7 @@ class LeasedRun:
         except BaseException:
             self._invalidate_cache()
             raise
-        self._last_write_at = now
+        self._last_write_at = now  # lets the next `refresh()` skip its query
 
     @contextmanager
     def fenced_if_unchanged(self) -> Iterator[Rollback]:
@@ -132,14 +132,15 @@ class LeasedRun:
     def write(
         self, operation: WriteOperation[T], *, deferred: bool = False, on_lost: LostWriteHandler | None = None
     ) -> T:
-        """Run a write-only operation optimistically, sending its statements as one batch with their preconditions.
+        """Run `operation` with optimistic locking: send its writes as one batch that fails if the run's row changed.
 
-        `operation` may run twice: it is repeated in `fenced` if the rows have changed or it issues a query.
+        If the row did change, or `operation` reads from the database, it runs a second time under the row lock.
 
-        With `deferred`, the result is not awaited. If the batch is rejected, nothing sent after it is executed, and
-        `flush` handles the failure. Without `deferred`, all earlier batches are awaited too. `on_lost` is called if the
-        write cannot be confirmed.
+        - `deferred`: return without waiting for the batch. If it fails, later batches are skipped and `flush` handles
+          the failure. Otherwise, wait for this batch and all earlier ones.
+        - `on_lost`: called if a lost lease or a database error leaves the write unconfirmed.
         """
+        # A batch needs an accurate estimate of the database time, and must be its own transaction.
         must_lock = self._pessimistic or not self._clock.is_synchronised or connection.in_atomic_block
         if must_lock:
             return self._write_locked(operation, on_lost)
@@ -185,7 +186,10 @@ class LeasedRun:
     def _send_batch(
         self, now: datetime, expected_row: list[object], batch: Batch, on_failure: Callable[[], None]
     ) -> None:
-        """Send the batch, preceded by a precondition that the run's row still equals `expected_row`."""
+        """Send the batch with a precondition, which rejects it if the run's row differs from `expected_row`.
+
+        It is also rejected unless the database time is between `now` and MAX_WRITE_DELAY_SECONDS after it.
+        """
         if self._pipeline.error:
             self.flush()  # handles the failure of an earlier batch, and raises
         precondition = (
@@ -212,12 +216,15 @@ class LeasedRun:
             self._recover_failed_writes(error)
 
     def _recover_failed_writes(self, error: DatabaseError) -> NoReturn:
-        """Retry or spool the failed writes that must not be lost. Raises `StaleStateError` or the original error."""
+        """Handle failed deferred writes, then raise `StaleStateError` after a write conflict, or else `error`.
+
+        After a conflict, each write is retried under the row lock. After any other error, its `on_lost` is called.
+        """
         self._invalidate_cache()
         failed_writes = self._failed_writes
         self._failed_writes = []
         for operation, on_lost in failed_writes:
-            if on_lost is None:  # only writes with a handler must be preserved
+            if on_lost is None:  # a write without this callback may be dropped
                 continue
             if is_stale_write(error):
                 self._write_locked(operation, on_lost)
@@ -289,7 +296,7 @@ class LeasedRun:
             self._approved_connection_ids.add(connection_id)
 
     def build_cause(self, position: int, error_cause: ErrorCause | None, phase: Phase) -> Cause | None:
-        """Return the stored form of an error from the step's provider. Runs no query after a call to that provider."""
+        """Serialise an error from the step's provider. Runs no query if the connection's config is already cached."""
         if error_cause is None:
             return None
         planned_step = self.planned_steps[position]
@@ -303,8 +310,8 @@ class LeasedRun:
         }
 
     def is_applied(self, position: int) -> bool:
-        """Return True if every part of the step was applied or needed no change."""
-        satisfied_parts = self.steps[position].baseline.get("already", [])
+        """Return True if every item that the step acts on (its `parts`) was changed or needed no change."""
+        satisfied_parts = self.steps[position].baseline.get("already", [])  # already in the desired state
         for part in self.planned_steps[position].parts:
             if part in satisfied_parts:
                 continue
@@ -314,7 +321,7 @@ class LeasedRun:
         return True
 
     def get_attempts(self, position: int, kind: str, part: str) -> list[Attempt]:
-        """Return the attempts of one part of one step, oldest first."""
+        """Return a step's attempts to "apply" or "compensate" (`kind`) one item (`part`), oldest first."""
         return [
             attempt
             for attempt in self.attempts
@@ -322,7 +329,10 @@ class LeasedRun:
         ]
 
     def _apply_row(self, row: tuple[Any, ...], sent_at: float) -> datetime:
-        """Copy a freshly read row onto the run and return the database time. Reloads steps after operator writes."""
+        """Update the cached run from a freshly read row, and return the database time in that row.
+
+        `sent_at` is the query's monotonic start time. Raises `LeaseLostError` if the fencing token has changed.
+        """
         now, last_line_number, *values = row
         self._clock.add_sample(now, sent_at)
         for name, value in zip(MUTABLE_FIELDS, values, strict=True):
@@ -331,7 +341,7 @@ class LeasedRun:
             raise LeaseLostError
         self._line_numbers = count((last_line_number or 0) + 1)
 
-        # `decisions` counts operator decisions, which are the only other writes to steps and attempts.
+        # Apart from this worker, only operator decisions change steps and attempts, so reload when their count changes.
         if self._loaded_version != self.rollback.decisions:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))

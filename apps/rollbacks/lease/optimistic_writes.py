@@ -72,9 +72,10 @@ class DatabaseClock:
         return self._earliest + timedelta(seconds=time.monotonic())
 
     def add_sample(self, database_time: datetime, sent_at: float) -> None:
-        """Narrow the bounds on what the database time was when `time.monotonic()` was zero.
+        """Refine the lower and upper bounds on the offset between the database clock and `time.monotonic()`.
 
-        Postgres read `database_time` between `sent_at`, the query's monotonic time, and the response that just arrived.
+        Postgres read `database_time` at some point between `sent_at` (the query's monotonic start time) and now, so
+        subtracting each of those gives one bound.
         """
         earliest = database_time - timedelta(seconds=time.monotonic())
         latest = database_time - timedelta(seconds=sent_at)
@@ -87,6 +88,7 @@ def is_stale_write(error: DatabaseError) -> bool:
     cause = error.__cause__
     if not isinstance(cause, psycopg.Error):
         return False
+    # A duplicate log line number means that an earlier write, which was presumed lost, did commit.
     return cause.sqlstate == STALE_SQLSTATE or cause.diag.constraint_name == LOG_LINE_CONSTRAINT
 
 

@@ -26,8 +26,11 @@ def build_snapshot(
     attempts: Iterable[Attempt],
     cached_steps: Mapping[int, StepSnapshot],
 ) -> RunSnapshot:
-    """Build a run's snapshot from its steps and their attempts, ordered by number, plus `cached_steps`."""
-    # Keyed by step position and attempt kind, and then by part.
+    """Build an immutable snapshot of a run. `attempts` must be ordered by number.
+
+    `cached_steps` holds existing snapshots of the steps that are not in `steps`.
+    """
+    # Keyed by (step position, attempt kind), and then by the item that the attempt acted on (`part`).
     attempts_by_step: dict[tuple[int, str], dict[str, list[AttemptSnapshot]]] = defaultdict(lambda: defaultdict(list))
     for attempt in attempts:
         attempts_by_part = attempts_by_step[attempt.position, attempt.kind]
@@ -77,8 +80,8 @@ def _snapshot_step(
         state=step.state,
         on_failure=step.on_failure,
         name=step.name,
-        parts=planned_step.parts,
-        already=frozenset(step.baseline.get("already", [])),
+        parts=planned_step.parts,  # the items that the step acts on, one at a time
+        already=frozenset(step.baseline.get("already", [])),  # the items that needed no change
         attempts=apply_attempts,
         undo_attempts=undo_attempts,
         max_attempts=step.max_attempts,
@@ -93,8 +96,8 @@ def _snapshot_step(
         interruptible=planned_step.spec.get("interruptible", True),
         turns_on=planned_step.spec.get("turns_on", ""),
         turns_off=planned_step.spec.get("turns_off", ""),
-        to_count=planned_step.compares_row_counts and not step.baseline,
-        uncounted=step.baseline.get("uncounted", ""),
+        to_count=planned_step.compares_row_counts and not step.baseline,  # baseline row counts are still needed
+        uncounted=step.baseline.get("uncounted", ""),  # why counting the rows failed
         tried_until=_get_retry_deadline(step),
     )
 
@@ -162,8 +165,11 @@ class StepSnapshot:
     tried_until: datetime | None = None
 
     def count_reviewed(self, kind: str, part: str) -> int:
-        """Return how many attempts to apply or compensate the part preceded an operator's last retry."""
-        if self.reviewed_attempts is None:  # never retried, or retried by a version that stored a single number
+        """Return how many attempts had been made on one item of the step (`part`) when an operator last retried it.
+
+        `kind` is "apply" or "compensate".
+        """
+        if self.reviewed_attempts is None:  # never retried, or stored by an older version as one count per step
             return self.last_reviewed_attempt
         return self.reviewed_attempts.get(f"{kind}:{part}", 0)
 

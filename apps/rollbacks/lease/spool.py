@@ -38,6 +38,7 @@ def import_results() -> int:
 
 
 def _import_result(path: Path) -> bool:
+    """Import and delete a result that was spooled to disk during a database outage. Return False if it is gone."""
     try:
         attempt_result = json.loads(path.read_text())
     except FileNotFoundError:

@@ -63,7 +63,7 @@ def build_condition_facts(
         "release.reversible_migrations": are_reversible,
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.severity,
-        "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),
+        "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),  # releases are promoted manually
         **connection_facts,
         **input_facts,
     }
@@ -106,7 +106,7 @@ def require_effective_plan(full_definition: Definition, steps: Iterable[Step], o
 
 
 def validate_toggles(steps: Sequence[StepSpec]) -> None:
-    """Raise `InvalidInputError` if a toggle could stay on after the run ends."""
+    """Raise `InvalidInputError` if a temporary setting, such as maintenance mode, could stay on after the run ends."""
     for step in steps:
         label = f"Step {step['position']}"
         turns_on = step.get("turns_on")
@@ -134,9 +134,10 @@ def serialize_omitted(omitted: Iterable[OmittedStep]) -> list[OmittedStepSpec]:
 
 
 def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) -> set[int]:
-    """Return the indexes of the steps that do not apply.
+    """Return the indexes of the steps to omit because their conditions do not hold.
 
-    A step that turns a toggle off is included exactly when the toggle is turned on.
+    A toggle is a temporary setting, such as maintenance mode, that one step turns on and a cleanup step turns off.
+    Cleanup steps are omitted if nothing turns their toggle on. Otherwise, at least one of them is kept.
     """
     omitted = {index for index, step in enumerate(steps) if _list_failed_conditions(step, facts)}
     toggle_names = {step.turns_on for step in steps if step.turns_on}
@@ -159,10 +160,11 @@ def _makes_changes(step: Step) -> bool:
 
 
 def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
-    """Return a clause that explains why the step is omitted."""
+    """Return why the step is omitted, as a clause that can follow "because"."""
     failed_conditions = _list_failed_conditions(step, facts)
-    if not failed_conditions:  # a cleanup step whose toggle is never turned on
+    if not failed_conditions:  # the step only turns off a setting that no included step turns on
         return f"“{step.turns_off}” is not enabled"
+    # The opposite of each failed condition describes what is actually true.
     negations = [replace(condition, negated=not condition.negated) for condition in failed_conditions]
     return " and ".join(negation.describe() for negation in negations)
 
@@ -176,10 +178,10 @@ class RevertedChanges:
 
 
 def get_reverted_changes(live: Deployment | None, target: Deployment | None = None) -> RevertedChanges:
-    """Return the changes of all releases between the target and the live one, or only the live one's.
+    """Return the environment variable changes and data losses of the releases that a rollback to `target` reverts.
 
-    Flags are excluded: those of an older release may have been handled or deleted long ago. One query if a target is
-    given.
+    Without a target, only the live release counts, and no query runs. Feature flags are not collected, because those
+    of an older release may have been handled or deleted long ago.
     """
     if live is None:
         return RevertedChanges()

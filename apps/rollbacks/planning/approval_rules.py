@@ -106,7 +106,10 @@ def predict_start_policy(
 def predict_start_policies(
     incident: Incident, candidates: Sequence[StartCandidate], reverted: RevertedChanges | None = None
 ) -> list[PolicyDecision]:
-    """Predict the start policy of each candidate. Two queries in total."""
+    """Predict who would have to approve starting each candidate playbook for the incident.
+
+    `reverted` holds the release changes that would be undone. It defaults to the current release's. Runs two queries.
+    """
     environment = incident.environment
     reverted = reverted or get_reverted_changes(environment.rollback_source())
     production_roles = get_production_roles(environment)
@@ -115,14 +118,16 @@ def predict_start_policies(
     for candidate in candidates:
         facts = build_condition_facts(incident, environment.rollback_source(), candidate.inputs, reverted=reverted)
         definition = filter_steps(candidate.definition, facts)
-        losses = reverted.losses if definition.kind == "rollback" else ()
-        in_production = would_change(definition, catalogue, production_roles)
+        release_losses = reverted.losses if definition.kind == "rollback" else ()  # a roll-forward reverts nothing
+        in_production = would_change(definition, catalogue, roles=production_roles)
+        playbook_impacts = get_playbook_impacts(definition, catalogue)
+        release_impacts = get_step_impacts([], release_losses)  # no steps, so only the impact of the data loss
         situation = Situation(
             kind="rollback.start",
             severity=incident.severity,
             procedure=definition.slug,
             scopes=get_environment_scopes(environment, reaches_production=in_production),
-            impacts=incident.impacts | get_playbook_impacts(definition, catalogue) | get_step_impacts([], losses),
+            impacts=incident.impacts | playbook_impacts | release_impacts,
             changes_production=in_production,
         )
         playbook_rule = build_playbook_rule(definition, candidate.revision, incident.severity)
@@ -137,7 +142,7 @@ def get_second_operator_rule(rollback: Rollback) -> DefaultRule:
 
 
 def get_start_rule(rollback: Rollback) -> DefaultRule:
-    """Return the rule under which the run was approved, or the two-operator rule if it needed no approver."""
+    """Return the approval rule under which the run started. If that had no approvers, require a second operator."""
     rule = rollback.approval_request.rule
     if not (rule.get("all_of") or rule.get("any_of")):
         return get_second_operator_rule(rollback)
@@ -214,17 +219,18 @@ def predict_step_policies(incident: Incident, definition: Definition) -> dict[in
     """
     environment = incident.environment
     step_rule_ids = _get_step_rule_ids(environment)
-    production_roles = get_production_roles(environment)
+    production_roles = get_production_roles(environment)  # the connection roles that act on production
     catalogue = get_installed_catalogue()
     policy_decisions = {}
     for position, step in enumerate(definition.steps, start=1):
+        # The helpers below assess whole playbooks, so wrap the step in one, without the playbook-level data losses.
         single_step = replace(definition, steps=(step,), losses=())
         impacts = get_playbook_impacts(single_step, catalogue)
         is_step_irreversible = DESTRUCTIVE in impacts or DATA_LOSS in impacts
         may_match_step_rule = bool(step_rule_ids) and is_step_irreversible
         if step.approvals is None and not may_match_step_rule:
             continue
-        in_production = would_change(single_step, catalogue, production_roles)
+        in_production = would_change(single_step, catalogue, roles=production_roles)
         situation = Situation(
             kind=GATE_KIND if isinstance(step, GateStep) else STEP_KIND,
             severity=incident.severity,
@@ -264,7 +270,7 @@ class ApprovalBlockers(NamedTuple):
 def get_approval_blockers(
     environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[StepSpec]
 ) -> ApprovalBlockers:
-    """Check that enough people could approve the start and each step. Only the first blocked step is reported."""
+    """Return why too few people could approve the start, and the same for the first such step. "" means no problem."""
 
     def get_blocker(requirement: ApprovalRequirement, permission_code: str) -> str:
         approval_request = build_unsaved_request(environment, requester, permission_code)
@@ -287,7 +293,10 @@ def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:
 
 
 def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str]) -> bool:
-    """Return True if a step-specific rule requires approval. A general rule is already satisfied by the start."""
+    """Return True if the step needs approval and a step-specific rule matched.
+
+    General rules do not count, because the approval to start the run has already satisfied them.
+    """
     if policy_decision.needs_no_approval:
         return False
     return any(rule.rule_id in step_rule_ids for rule in policy_decision.considered)

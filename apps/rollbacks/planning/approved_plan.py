@@ -89,7 +89,7 @@ class PlannedStep:
         return max(declared_seconds, settings.ENGINE_CALL_SECONDS)
 
     def build_call(self, part: str) -> ActionCall:
-        """Return the approved call for a part. A message template is rendered here, just before it is sent."""
+        """Return the provider call for one of the step's items (`part`), rendering any message template now."""
         parameters = self.spec["parameters"]
         if self.spec.get("rendered_when_sent"):
             values = {**self.spec["values"], "time.now": f"{timezone.now():%H:%M} UTC"}
@@ -98,20 +98,20 @@ class PlannedStep:
         return ActionCall(self.spec["action"], parameters, part)
 
     def _add_mentions(self, parameters: dict[str, Any]) -> dict[str, Any]:
-        """Add the accounts that the template mentions by role, if the action supports mentions.
+        """Turn “@role” mentions in the message template into chat accounts, and add them to the action's parameters.
 
         Only the template is scanned. Substituted values, such as an incident title, are untrusted and mention no one.
         """
         text = str(self.spec["parameters"].get("text", ""))
         declared_names = {parameter.name for parameter in self.action.parameters}
-        mentions_key = match_name(MENTIONS_PARAMETER, declared_names)
+        mentions_key = match_name(MENTIONS_PARAMETER, declared_names)  # the action may declare it under an alias
         if "@" not in text or mentions_key not in declared_names:
             return parameters
         resolve_mentions = _mention_resolver.get()
         mentions = resolve_mentions(self.spec["connection"]["id"], text)
         if not mentions:
             return parameters
-        parameters = match_keys(parameters, declared_names)
+        parameters = match_keys(parameters, declared_names)  # renames aliases to the declared names
         existing_mentions = parameters.get(mentions_key) or []
         return {**parameters, mentions_key: [*existing_mentions, *mentions]}
 
@@ -179,9 +179,10 @@ def build_attempt_context(
     *,
     earlier_attempts: Iterable[Attempt],
 ) -> AttemptContext:
-    """Build the context that identifies an attempt to the provider. All attempts of a part share one marker.
+    """Build the context that identifies one request to a provider.
 
-    `earlier_attempts` are this part's attempts so far, oldest first.
+    `part` is the item that the step acts on, such as one feature flag, and `kind` is "apply" or "compensate".
+    `earlier_attempts` are the previous requests for that item, oldest first.
     """
     key = build_idempotency_key(rollback, planned_step.position, part, kind)
     run_digest = hashlib.sha256(rollback.pk.bytes).hexdigest()
@@ -197,17 +198,17 @@ def build_attempt_context(
     return AttemptContext(
         idempotency_key=key,
         attempt_id=str(attempt_id),
-        marker=f"rollback-portal:{key[:MARKER_KEY_LENGTH]}",
+        marker=f"rollback-portal:{key[:MARKER_KEY_LENGTH]}",  # left at the provider, so a retry can find the effect
         reason=reason[:MAX_ATTEMPT_REASON_LENGTH],
         run=run_digest[:RUN_DIGEST_LENGTH],
         run_started_at=rollback.approved_at,
-        baseline_readings=_get_prior_readings(attempts),
-        accepted_evidence=latest_evidence.get("evidence", {}),
+        baseline_readings=_get_prior_readings(attempts),  # the provider's state before any change
+        accepted_evidence=latest_evidence.get("evidence", {}),  # data from the provider's previous response
     )
 
 
 def _get_prior_readings(attempts: Iterable[Attempt]) -> Mapping[str, object] | None:
-    """Return the readings from before the first attempt that may have had an effect, or None if there was none."""
+    """Return the provider's state as read before the first attempt that may have changed it, or None if none did."""
     for attempt in attempts:
         if attempt.state not in NO_EFFECT_STATES:
             readings: Mapping[str, object] = attempt.evidence.get("before", {})

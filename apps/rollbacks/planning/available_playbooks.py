@@ -36,7 +36,7 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
         if not missing_roles
     ]
     if kind == "forward":
-        # Prefer playbooks that resume GitOps, then the shortest, so that a hotfix is a deliberate choice.
+        # Prefer playbooks that resume GitOps, then the shortest, so that a longer hotfix playbook is not the default.
         available.sort(key=lambda option: (not option.definition.resumes_gitops, len(option.definition.steps)))
     else:
         available.sort(key=lambda option: preference_key(option.definition))
@@ -52,14 +52,17 @@ def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | 
 
 
 def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
-    """Return the playbook that the deployment names, else the default one that replaces the release.
+    """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none.
 
-    Raises `ApplicationError` if there is none.
+    That is the playbook that the deployment names or, if it names none, the service's first that changes the release.
     """
-    for playbook, definition in list_available(incident, "rollback"):
-        is_default = not definition.keeps_release and definition.fits.includes_service(incident.service.known_slugs)
-        is_registered = playbook.slug == deployment.playbook
-        is_selected = is_registered if deployment.playbook else is_default
+    for playbook, definition in list_available(incident, kind="rollback"):
+        if deployment.playbook:
+            is_selected = playbook.slug == deployment.playbook
+        else:
+            is_selected = not definition.keeps_release and definition.fits.includes_service(
+                incident.service.known_slugs
+            )
         if is_selected and playbook.published:
             return playbook.published
     if deployment.playbook:

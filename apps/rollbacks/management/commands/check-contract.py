@@ -27,7 +27,7 @@ class Command(BaseCommand):
         parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print each finding, and exit with 1 if a check fails or is not allowed."""
+        """Test a connection against the provider contract. Exit with 1 if a check fails or is not allowed."""
         person = get_person_by_email(options["user"], options["organisation"])
         connection = Connection.objects.active_in(person.organisation).filter(name=options["connection"]).first()
         if connection is None:
@@ -42,6 +42,7 @@ class Command(BaseCommand):
             )
 
         with as_command_error():
+            # Without a `confirm` callback, the session runs only the read-only checks.
             session = ContractSession(connection, by=person, confirm=confirm if options["roll_back"] else None)
             has_passed = session.run(options["target"], self._print_finding)
             if not has_passed:

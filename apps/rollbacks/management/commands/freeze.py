@@ -23,7 +23,7 @@ class Command(BaseCommand):
         add_freeze_arguments(parser)
 
     def handle(self, *args: str, **options: Any) -> None:
-        """Create the freeze. Shell access implies operating the installation, so --all needs no further permission."""
+        """Create the freeze. --all needs no extra permission, because shell access controls the installation."""
         person = get_person_by_email(options["user"], options["organisation"])
         target = resolve_freeze_scope(person, options)
         with as_command_error():
@@ -41,6 +41,6 @@ class Command(BaseCommand):
                     reason=reason,
                 )
         self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
-        attach_shared_connections([freeze])
+        attach_shared_connections([freeze])  # a freeze also blocks runs that use the same provider account
         for run in filter_blocked_by(freeze, list_freezable_runs(freeze.organisation_id)):
             self.stdout.write(f"Blocked: {run.title}. {run.text}")
