@@ -121,16 +121,20 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
 def _require_expected_state(
     leased_run: LeasedRun, planned_step: PlannedStep, part: str, observation: Observation
 ) -> None:
-    """Raise `BaselineDeniedError` or `DriftError` unless the observation shows that the part is safe to send."""
-    cause = leased_run.build_cause(planned_step.position, observation.cause, "baseline")
-    expected_identity = planned_step.get_expected_identity(part)  # the provider's state when the run was planned
-    is_required = planned_step.spec["on_failure"] != "continue"
-    may_duplicate = is_required and _has_unresolved_findable_attempt(leased_run, planned_step, part)
+    """Raise `BaselineDeniedError` or `DriftError` unless the provider's observed state makes it safe to send.
+
+    An identity is the set of facts about the resource that must not have changed since the run was planned.
+    """
+    read_error = leased_run.build_cause(planned_step.position, observation.cause, "baseline")
+    expected_identity = planned_step.get_expected_identity(part)
+    is_required_step = planned_step.spec["on_failure"] != "continue"
+    # If an earlier request may have created something, only reading the state can prevent a duplicate.
+    may_duplicate = is_required_step and _has_unresolved_findable_attempt(leased_run, planned_step, part)
     # Some credentials may write but not read, so a state that was unreadable during planning is not required now.
-    must_compare_with_plan = is_required and expected_identity is not None
+    must_compare_with_plan = is_required_step and expected_identity is not None
     must_be_readable = may_duplicate or must_compare_with_plan
-    if must_be_readable and cause and causes.is_fixable(cause):
-        raise BaselineDeniedError(cause)
+    if must_be_readable and read_error and causes.is_fixable(read_error):  # an operator can restore access
+        raise BaselineDeniedError(read_error)
 
     is_inconclusive = observation.state is ObservedState.UNREADABLE or observation.in_progress
     if may_duplicate and is_inconclusive:
@@ -157,7 +161,7 @@ def _require_destructive_call_allowed(
     """Raise `DriftError` if the provider reports that an approved destructive part must no longer be sent."""
     if planned_step.spec.get("risk") != Risk.DESTRUCTIVE:
         return
-    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
+    leased_run.heartbeat.start_phase(seconds=settings.ENGINE_CALL_SECONDS + 10)  # time for one call, plus a margin
     access = leased_run.get_access(planned_step)
     with journal.capture():
         blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
@@ -166,7 +170,10 @@ def _require_destructive_call_allowed(
 
 
 def _has_unresolved_findable_attempt(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
-    """Return True if an earlier request may have created something, so that only a read can prevent a duplicate."""
+    """Return True if an earlier request has an unknown outcome, and resending it could create a duplicate.
+
+    This applies to FINDABLE actions: they are not idempotent, but what they created can be looked up.
+    """
     if planned_step.action.idempotency_class is not IdempotencyClass.FINDABLE:
         return False
     attempts = leased_run.get_attempts(planned_step.position, "apply", part)
@@ -181,7 +188,9 @@ def send_attempt(
     observation: Observation | None = None,
     observation_journal: Journal | None = None,
 ) -> None:
-    """Commit the intent, make one provider call and record its outcome. `kind` is "apply" or "compensate".
+    """Store the attempt (the intent), make one provider call and record its outcome.
+
+    `part` is the item of the step to send, if it has several. `kind` is "apply", or "compensate" to undo it.
 
     `observation` and `observation_journal` are the result and log lines of the preceding observation. Raises
     `FrozenError`, `ApprovalExpiredError`, `RunStateChangedError` or `CommitUnknownError` before anything is sent, and
@@ -192,17 +201,20 @@ def send_attempt(
     assert call is not None
     access = leased_run.get_access(planned_step)  # first, so that a failure here leaves no intent behind
     call_seconds = planned_step.get_call_timeout(kind)
-    leased_run.heartbeat.start_phase(call_seconds + 10)
-    leased_run.heartbeat.ensure_lease(settings.ENGINE_CALL_SECONDS + 5)  # heartbeats cover longer calls
+    leased_run.heartbeat.start_phase(seconds=call_seconds + 10)  # if the call hangs for longer, the lease lapses
+    leased_run.heartbeat.ensure_lease(seconds=settings.ENGINE_CALL_SECONDS + 5)  # heartbeats cover longer calls
+
     intent_time = time.monotonic()
     attempt = _commit_intent(leased_run, position, part, kind, call, observation, observation_journal or Journal())
     failpoint("intent_committed")
+
+    # The permit is checked right before each request, to catch a freeze, a cancellation or a lost lease.
     permit = SendPermit(
         leased_run.lease,
         leased_run.rollback,
         leased_run.heartbeat,
-        intent_time,
-        is_cleanup="turns_off" in planned_step.spec,
+        confirmed_at=intent_time,
+        is_cleanup="turns_off" in planned_step.spec,  # disables what an earlier step enabled, even while cancelling
         connection_id=planned_step.mutating_connection_id,
     )
     journal = Journal()
@@ -259,7 +271,10 @@ def _commit_intent(
     observation: Observation | None,
     observation_journal: Journal,
 ) -> Attempt:
-    """Commit the attempt as an intent. A trigger (migration 0002) decides whether it may be sent."""
+    """Store the attempt before anything is sent, so that a crash cannot leave a request unrecorded.
+
+    A database trigger (migration 0002) rejects the insert if the request may not be sent, such as during a freeze.
+    """
     step = leased_run.steps[position]
     planned_step = leased_run.planned_steps[position]
     earlier_attempts = leased_run.get_attempts(position, kind, part)
@@ -277,8 +292,8 @@ def _commit_intent(
         request_digest=hash_request(call),
     )
     if observation:
-        attempt.baseline = dict(observation.identity)
-    if observation and planned_step.action.keeps_copy:
+        attempt.baseline = dict(observation.identity)  # the state to compare with if the response is lost
+    if observation and planned_step.action.keeps_copy:  # it takes a backup, which is identified by what is new
         attempt.evidence = {"before": dict(observation.readings)}
 
     def write_intent(run: Rollback) -> None:
@@ -312,7 +327,7 @@ def _commit_intent(
 
 
 def _raise_for_sqlstate(error: DatabaseError) -> None:
-    """Translate an error raised by the intent trigger into the engine's exception. Always raises."""
+    """Translate a custom SQLSTATE from the trigger that guards new attempts into an engine exception. Always raises."""
     sqlstate = getattr(error.__cause__, "sqlstate", "") or ""
     if sqlstate == "RG001":
         raise FrozenError from error
@@ -328,7 +343,10 @@ def _raise_for_sqlstate(error: DatabaseError) -> None:
 
 
 def _require_committed(attempt_id: UUID, connection_error: Exception) -> None:
-    """Look up the attempt on a new connection, because an error at COMMIT does not prove a rollback."""
+    """After a connection error at COMMIT, check on a new connection whether the attempt was stored anyway.
+
+    Raises RunStateChangedError if it was not, so that the run is reloaded, or CommitUnknownError if the check fails.
+    """
     connection.close()
     try:
         if Attempt.objects.filter(pk=attempt_id).exists():
@@ -342,6 +360,7 @@ def _require_committed(attempt_id: UUID, connection_error: Exception) -> None:
 def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, journal: Journal) -> None:
     """Record the call's outcome and update the step."""
     failpoint("before_outcome_commit")
+    # The outcome is committed without waiting. If that cannot be confirmed, this summary is spooled to disk.
     spool_payload: dict[str, object] = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
     cause = leased_run.build_cause(attempt.position, get_cause(outcome), "request")
 
@@ -353,7 +372,8 @@ def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, j
         close_attempt(run, step, current_attempt, outcome)
         leased_run.write_log_lines(journal, current_attempt.position)
         if current_attempt.kind == "apply" and leased_run.is_applied(current_attempt.position):
-            transition_step(step, StepState.VERIFYING)  # the last part's event covers this transition
+            # Every part of the step is applied. The event from `close_attempt` also covers this transition.
+            transition_step(step, StepState.VERIFYING)
         else:
             update(step, ("indicators",))
 
@@ -430,12 +450,12 @@ def _serialize_outcome(outcome: Outcome) -> dict[str, object]:
 
 
 def observe(leased_run: LeasedRun, planned_step: PlannedStep, part: str, kind: str, journal: Journal) -> Observation:
-    """Read the provider's current state for one part. Call outside a transaction."""
+    """Read the provider's current state for one item (`part`) of a step. Call outside a transaction."""
     call = planned_step.build_call(part) if kind == "apply" else planned_step.build_undo_call(part)
     assert call is not None
     earlier_attempts = leased_run.get_attempts(planned_step.position, kind, part)
     attempt_context = build_attempt_context(
-        leased_run.rollback, planned_step, part, kind, "observation", earlier_attempts=earlier_attempts
+        leased_run.rollback, planned_step, part, kind, attempt_id="observation", earlier_attempts=earlier_attempts
     )
     with journal.capture():
         observation = planned_step.provider.observe(leased_run.get_access(planned_step), call, attempt_context)

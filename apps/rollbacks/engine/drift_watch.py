@@ -44,15 +44,18 @@ def check_finished_runs() -> int:
 
 
 def _claim_and_check(rollback: Rollback) -> int:
+    """Check the run for drift unless a worker did so within the poll interval. Return the number of drift events."""
     is_claimed = attempt_counter.claim_first(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
     if not is_claimed:
         return 0
-    # Failures are tracked here and not by the caller, where skipping a claimed run would count as a success.
-    return sum(process_each([rollback], _check_run, lease=MIN_POLL_INTERVAL))
+    # `process_each` records failures per item. Use it here, after the claim, because the caller's `process_each` would
+    # count a skipped run as a success and forget its failures.
+    drift_counts = process_each([rollback], _check_run, lease=MIN_POLL_INTERVAL)
+    return sum(drift_counts)
 
 
 def _check_run(rollback: Rollback) -> int:
-    """Check each applied part of a finished run for drift. Return the number of drift events recorded."""
+    """Check whether anything that a finished run changed has drifted since. Return the number of new drift events."""
     applied_attempts = Attempt.objects.filter(
         rollback=rollback, kind="apply", state__in=sorted(APPLIED_STATES), step__compensated=False
     )
@@ -60,25 +63,27 @@ def _check_run(rollback: Rollback) -> int:
     drift_count = 0
     for position, part in applied_attempts.values_list("position", "part"):
         step = planned_steps[position]
-        # Only lasting state can be compared later. A message is a one-off event, and a toggle that was turned on for
-        # the duration of the run is off again.
-        if step.action.idempotency_class is not IdempotencyClass.ABSOLUTE or "turns_on" in step.spec:
+        # Only lasting state can be compared later, unlike a message or a toggle that the run turned off again.
+        sets_state = step.action.idempotency_class is IdempotencyClass.ABSOLUTE
+        if not sets_state or "turns_on" in step.spec:
             continue
         provider_interval = timedelta(seconds=step.provider.min_poll_seconds)
-        if provider_interval > MIN_POLL_INTERVAL:
+        if provider_interval > MIN_POLL_INTERVAL:  # this provider must be polled less often than runs are checked
             is_due = attempt_counter.claim_first(f"finished-run:{rollback.pk}:{position}:{part}", provider_interval)
             if not is_due:
                 continue
         observation = _observe_part(rollback, step, part)
+        # OTHER means that the state is readable, but is not what the step set.
         if observation and observation.state is ObservedState.OTHER and not observation.in_progress:
             drift_count += _record_drift(rollback, position, part, observation.summary)
     return drift_count
 
 
 def _observe_part(rollback: Rollback, step: PlannedStep, part: str) -> Observation | None:
+    """Read the provider's current state for one item (`part`) of a step, or return None if that fails."""
     attempts = Attempt.objects.filter(rollback=rollback, position=step.position, kind="apply", part=part)
     attempt_context = build_attempt_context(
-        rollback, step, part, "apply", "observation", earlier_attempts=attempts.order_by("number")
+        rollback, step, part, kind="apply", attempt_id="observation", earlier_attempts=attempts.order_by("number")
     )
     try:
         return step.provider.observe(step.get_read_access(rollback), step.build_call(part), attempt_context)
@@ -89,7 +94,10 @@ def _observe_part(rollback: Rollback, step: PlannedStep, part: str) -> Observati
 
 @transaction.atomic
 def _record_drift(rollback: Rollback, position: int, part: str, summary: str) -> int:
-    """Record drift once per part and return 1 if recorded. The row lock prevents duplicates between workers."""
+    """Record that a resource changed after the run set it. Return 1, or 0 if that was already recorded.
+
+    `position` identifies the step, and `part` the item within it. The row lock prevents duplicates between workers.
+    """
     lock(rollback)
     existing_events = Event.objects.filter(
         organisation_id=rollback.organisation_id,

@@ -36,7 +36,9 @@ class DueQuery:
 
 
 def _compile(condition: DueCondition) -> str:
-    sql, params = condition().query.exists().get_compiler(connection=connection).as_sql()
-    if any(isinstance(param, date) for param in params):
+    """Compile the queryset that `condition` returns into an SQL EXISTS clause with its parameters inlined."""
+    exists_query = condition().query.exists()
+    sql, params = exists_query.get_compiler(connection=connection).as_sql()
+    if any(isinstance(param, date) for param in params):  # the SQL is reused, so a fixed time would go stale
         raise ImproperlyConfigured(f"The due condition {condition!r} contains a fixed time. Use Now() instead.")
     return f"EXISTS ({connection.ops.compose_sql(sql, params)})"  # type: ignore[attr-defined]

@@ -33,7 +33,7 @@ class KeyFingerprints:
 def register_keys(*, check_instance: bool = False) -> str:
     """Check the local keys against the stored ones and return the instance name. Raises `KeyMismatchError`.
 
-    The first process to call this stores its keys. A new encryption key listed before a known one is added.
+    The first process to call this stores its keys. After a key rotation, the new encryption key is stored as active.
     `check_instance` also compares the instance name.
     """
     local = _get_local_fingerprints()
@@ -87,9 +87,9 @@ def set_instance_name(instance: str) -> None:
 
 
 def list_mismatches(local: KeyFingerprints, stored: KeyFingerprints) -> list[str]:
-    """Return the environment variables whose keys conflict with the stored ones. Pure function.
+    """Return the names of the settings in which this process's keys conflict with those stored in the database.
 
-    A process that has the active encryption key can decrypt what the others encrypt, whatever older keys they have.
+    Only the active (first) stored encryption key must be present locally, because it encrypts all new data.
     """
     mismatches = []
     if local.secret_key != stored.secret_key:

@@ -96,16 +96,16 @@ def advance(rollback_id: UUID) -> bool:
     lease = acquire(rollback_id)
     if lease is None:
         return False
-    failpoint("leased")
-    wake_in: float | None = ERROR_RETRY_SECONDS
+    failpoint("leased")  # a fault injection point for tests
+    wake_in: float | None = ERROR_RETRY_SECONDS  # seconds until the run is next due; None means only when woken
     group_id = None
     try:
         with Heartbeat(lease) as heartbeat, LeasedRun(lease, heartbeat) as leased_run:
             group_id = leased_run.rollback.group_id
-            while not shutting_down.is_set():
-                with suppress(StaleStateError):
+            while not shutting_down.is_set():  # normally ends with StopAdvancingError
+                with suppress(StaleStateError):  # the next iteration reloads the run
                     _advance_once(leased_run)
-            wake_in = NO_DELAY
+            wake_in = NO_DELAY  # this worker is shutting down, so let another continue at once
     except StopAdvancingError as stop:
         wake_in = stop.wake_in
     except (LeaseLostError, attempts.CommitUnknownError):
@@ -145,7 +145,7 @@ def _escalate_error(lease: Lease, error: Exception) -> float | None:
     Returns None only if the run now waits for an operator and has no open attempt to reconcile. A run that has not
     started has no step to escalate, so it is retried.
     """
-    if isinstance(error, CredentialsWithheldError):  # reconciliation continues once they are released
+    if isinstance(error, CredentialsWithheldError):  # expected: the run continues once the credentials are available
         reason = str(error)
     else:
         logger.exception("Unexpected error while advancing rollback %s; escalating to an operator.", lease.rollback_id)
@@ -163,11 +163,11 @@ def _escalate_error(lease: Lease, error: Exception) -> float | None:
 
 def _advance_once(leased_run: LeasedRun) -> None:
     """Reload the run, then admit it from the queue or execute the scheduler's next decision."""
-    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
+    leased_run.heartbeat.start_phase(seconds=settings.ENGINE_CALL_SECONDS + 10)  # the lease lapses if this hangs
     now = leased_run.refresh()
     run = leased_run.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
-        if run.group_id:
+        if run.group_id:  # the runs of a coordinated rollback start stage by stage
             if not admission.has_stage_started(run):
                 raise StopAdvancingError(wake_in=None)  # the coordinator wakes it
         else:
@@ -177,6 +177,8 @@ def _advance_once(leased_run: LeasedRun) -> None:
         if not run.pause_requested:
             step_start.begin_run(leased_run)
             return
+
+    # The scheduler also handles a request to cancel or pause a queued run.
     decision = decide(leased_run.snapshot(), now)
     _execute_decision(decision, leased_run)
 
@@ -197,27 +199,28 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
         case Send(position, part):
             _send_part(leased_run, position, part, "apply")
         case Verify(position):
-            leased_run.heartbeat.start_phase(60)
+            leased_run.heartbeat.start_phase(seconds=60)  # the lease lapses if verification hangs for longer
             _stop_if_delayed(verifier.verify(leased_run, position))
         case Fail(position, message, cause):
             verifier.fail_step(leased_run, position, message, cause)
         case AskOperator(position, reason, cause):
             run_end.ask_operator(leased_run, position, reason, cause)
-            raise StopAdvancingError(None)
+            raise StopAdvancingError(wake_in=None)
         case Undo(position, part):
             _send_part(leased_run, position, part, "compensate")
         case VerifyUndo(position):
-            leased_run.heartbeat.start_phase(60)
+            leased_run.heartbeat.start_phase(seconds=60)
             _stop_if_delayed(undo.verify(leased_run, position))
         case StartCompensation():
             run_end.start_compensation(leased_run)
         case Finish(state, reason):
             run_end.finish(leased_run, state, reason)
-            raise StopAdvancingError(None)
+            raise StopAdvancingError(wake_in=None)
         case Wait(until):
-            raise StopAdvancingError(max(0.2, (until - database_now()).total_seconds()))
+            seconds_left = (until - database_now()).total_seconds()
+            raise StopAdvancingError(wake_in=max(0.2, seconds_left))  # the minimum prevents a busy loop
         case Idle():
-            raise StopAdvancingError(None)
+            raise StopAdvancingError(wake_in=None)
 
 
 def _stop_if_delayed(delay_seconds: float) -> None:
@@ -233,13 +236,14 @@ def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> No
         else:
             attempts.send_attempt(leased_run, position, part, kind)
     except attempts.DriftError as drift:
+        # An optional step simply fails. A required one waits for an operator.
         decision = fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift)))
         _execute_decision(decision, leased_run)
     except attempts.BaselineDeniedError as denial:
         _execute_decision(AskOperator(position, str(denial), denial.cause), leased_run)
     except attempts.FrozenError:
         run_end.record_blocked_by_freeze(leased_run)
-        raise StopAdvancingError(FREEZE_POLL_SECONDS)
+        raise StopAdvancingError(wake_in=FREEZE_POLL_SECONDS)
     except attempts.ApprovalExpiredError:
         with leased_run.fenced_if_unchanged() as run:
             pause_for_expiry(run)

@@ -61,6 +61,7 @@ class TaskRunner:
         """Call the task when it has work, and now and then regardless, in case its due conditions miss some."""
         skip_until = _get_skip_deadline()
         while not self.stopping.is_set():
+            # Another thread evaluates the conditions, then sets `is_due` and `checked`. If it is late, assume work.
             check_arrived = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
             if self.stopping.is_set():
                 return

@@ -55,27 +55,34 @@ def evaluate_observations(
     unreadable_timeout: timedelta = MAX_UNREADABLE_TIME,
     rejection: str = "",
 ) -> ReconcileVerdict:
-    """Decide from the observations since `quiet_since`, after which nothing more could be sent. Pure function.
+    """Decide from the provider's observed state whether a request with a lost response took effect. Pure function.
 
-    `unreadable_timeout` is how long the state may be unreadable before the outcome counts as unknown. `rejection` is
-    the provider's response to a repeated request; if set, nothing is resent and the observations only determine whether
-    the earlier request worked.
+    - `attempt_baseline` is the state before the request.
+    - `quiet_since` is the latest time at which it could have been sent. Its effect may take `settle_seconds` more.
+    - `unreadable_timeout` is how long the state may be unreadable before the outcome counts as unknown.
+    - `rejection` is the provider's message if it rejected a retry. Nothing is resent after that.
+
+    The verdict is to poll again, applied, not applied, or CONFLICT if the outcome is unknown or unexpected.
     """
     latest_at, latest = observations[-1]
     if latest.state is ObservedState.DESIRED:
         return ReconcileVerdict(
             AttemptState.RECONCILED_APPLIED, f"Confirmed that the request succeeded: {latest.summary}"
         )
+
     settled_at = quiet_since + timedelta(seconds=action.settle_seconds)
     settles_in = (settled_at - latest_at).total_seconds()
     is_unreadable = latest.state is ObservedState.UNREADABLE
     is_unrepeatable = action.idempotency_class is IdempotencyClass.UNREPEATABLE
-    if action.call_seconds and settles_in > 0:
+    is_long_running = bool(action.call_seconds)
+    if is_long_running and settles_in > 0:
         return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # it may still be finishing
+
+    # First, the cases in which the observed state cannot show the outcome.
     if rejection and (is_unrepeatable or is_unreadable):
         return ReconcileVerdict(AttemptState.CONFLICT, "Could not determine whether the earlier request succeeded.")
-    is_switching = action.serves_traffic and latest.in_progress  # its end may reveal the outcome
-    if is_unrepeatable and not is_switching:
+    is_rolling_out = action.serves_traffic and latest.in_progress  # wait for it: its result may reveal the outcome
+    if is_unrepeatable and not is_rolling_out:
         return ReconcileVerdict(
             AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
         )
@@ -86,7 +93,8 @@ def evaluate_observations(
             "Retrying with the same idempotency key, so the change is applied at most once.",
             retryable=True,
         )
-    if latest.cause and latest.cause.is_fixable and settles_in <= 0:  # after settling, so that a retry sees any effect
+    # Report a read error that an operator can fix, but only after settling, so that their retry sees any effect.
+    if latest.cause and latest.cause.is_fixable and settles_in <= 0:
         message = f"Could not determine whether the request succeeded. {latest.summary}"
         return ReconcileVerdict(AttemptState.CONFLICT, message, cause=latest.cause)
     if is_unreadable or latest.in_progress:
@@ -97,9 +105,13 @@ def evaluate_observations(
                 f"succeeded. {latest.summary}",
             )
         return ReconcileVerdict(poll_in_seconds=2.0)
-    if action.serves_traffic and not rejection and (failure := latest.readings.get("failure")):
+
+    # The state is readable and stable, but not the desired one.
+    if action.serves_traffic and not rejection:
         # A failed rollout leaves the baseline in place, so it would otherwise look like a request without effect.
-        return ReconcileVerdict(AttemptState.CONFLICT, f"{failure} The request was not sent again.")
+        failure = latest.readings.get("failure")
+        if failure:
+            return ReconcileVerdict(AttemptState.CONFLICT, f"{failure} The request was not sent again.")
     if attempt_baseline and dict(latest.identity) != attempt_baseline:
         return _evaluate_changed_state(latest, settles_in, may_retry=not rejection)
     return _evaluate_unchanged_state(observations, settled_at, settles_in, rejection)
@@ -108,7 +120,11 @@ def evaluate_observations(
 def _evaluate_unchanged_state(
     observations: list[tuple[datetime, Observation]], settled_at: datetime, settles_in: float, rejection: str
 ) -> ReconcileVerdict:
-    """Conclude that the request had no effect once two observations after the settle time show the baseline."""
+    """Conclude that a request had no effect once the resource was seen unchanged twice since `settled_at`.
+
+    By that time, `settles_in` seconds from now, any effect should be visible. `rejection` is the provider's message if
+    it rejected a retry, in which case the request is not retried again.
+    """
     _, latest = observations[-1]
     settled_observations = [observation for observed_at, observation in observations if observed_at >= settled_at]
     if len(settled_observations) < 2:
@@ -120,23 +136,30 @@ def _evaluate_unchanged_state(
 
 
 def _evaluate_changed_state(latest: Observation, settles_in: float, *, may_retry: bool) -> ReconcileVerdict:
-    """Decide about a state that is neither the baseline nor the desired one."""
+    """Judge a request whose response was lost, when the resource is neither as it was before nor as requested.
+
+    `settles_in` is the number of seconds for which the request may still take effect.
+    """
     if not latest.is_partial:
         return ReconcileVerdict(AttemptState.CONFLICT, f"The resource was changed outside this run: {latest.summary}")
     if settles_in > 0:
-        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # the lost request may be the one that is missing
+        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # the rest of the change may still arrive
     message = f"Part of the change took effect: {latest.summary}"
     return ReconcileVerdict(AttemptState.CONFLICT, message, retryable=may_retry)
 
 
 def reconcile(leased_run: LeasedRun, position: int) -> float:
-    """Observe once and close the attempt if that is conclusive. Return the delay in seconds, 0 for none."""
+    """Read the provider's state once to learn whether an attempt with a lost response took effect.
+
+    Closes the attempt and returns 0 if that is conclusive. Otherwise returns the seconds until the next read.
+    """
     planned_step = leased_run.planned_steps[position]
     attempt = _get_open_attempt(leased_run)
-    if attempt.state == AttemptState.IN_FLIGHT:
+    if attempt.state == AttemptState.IN_FLIGHT:  # left by a worker that stopped during the call
         _mark_ambiguous(leased_run, planned_step.get_call_timeout(attempt.kind))
     journal = Journal()
     observation = observe(leased_run, planned_step, attempt.part, attempt.kind, journal)
+
     with leased_run.fenced() as run:
         attempt = _get_open_attempt(leased_run)
         observations = _collect_observations(attempt, observation)
@@ -149,6 +172,7 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
             unreadable_timeout,
             _get_rejection(attempt),
         )
+        # Keep the last 20 observations for the next call, under the legacy key "looks".
         attempt.evidence = {
             **attempt.evidence,
             "looks": [_serialize_observation(observed_at, entry) for observed_at, entry in observations[-20:]],
@@ -157,9 +181,11 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
         if not verdict.state:  # not conclusive yet
             attempt.save(update_fields=["evidence"])
             return max(verdict.poll_in_seconds, planned_step.provider.get_rollout_poll_seconds())
-        if attempt.cause is None:  # its worker stopped before recording one
+
+        if attempt.cause is None:  # its worker stopped before recording why the request was inconclusive
             attempt.cause = leased_run.build_cause(position, ErrorCause(ErrorCategory.NO_RESPONSE), "request")
-        _close_attempt(attempt, verdict, leased_run.build_cause(position, verdict.cause, "reconciliation"))
+        read_cause = leased_run.build_cause(position, verdict.cause, "reconciliation")
+        _close_attempt(attempt, verdict, read_cause)
         _update_indicator(leased_run.steps[position], attempt)
         record_run_event(
             events.ATTEMPT_ENDED,
@@ -175,13 +201,17 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
 
 
 def _close_attempt(attempt: Attempt, verdict: ReconcileVerdict, read_cause: Cause | None) -> None:
-    """Store the verdict next to the provider's status and message, which stay as they were received."""
+    """Close the attempt with the reconciliation verdict, which is stored alongside the provider's response.
+
+    `read_cause` is the error that prevented reading the provider's state, if any.
+    """
     attempt.retryable = verdict.retryable
     attempt.verdict = verdict.message
     if read_cause:
         attempt.evidence = {**attempt.evidence, READ_CAUSE_KEY: read_cause}
     message = attempt.message.replace(f" {UNKNOWN_EFFECT_MESSAGE}", "")  # the verdict supersedes this sentence
     if verdict.state == AttemptState.RECONCILED_NOT_APPLIED:
+        # If a rejection was only treated as ambiguous, restore the provider's original message.
         message = _get_rejection(attempt) or message
     transition_attempt(attempt, verdict.state, message=message)
 
@@ -199,6 +229,7 @@ def _mark_ambiguous(leased_run: LeasedRun, call_seconds: float) -> None:
             message = "The worker stopped before the response was recorded."
             attempt.evidence = {
                 **attempt.evidence,
+                # Reconciliation waits for the provider to settle from this time, after which nothing can be sent.
                 "quiet_since": _get_latest_send_time(attempt, call_seconds).isoformat(),
             }
             attempt.sent_at = attempt.intended_at  # assume that it was sent
@@ -231,8 +262,8 @@ def _get_latest_send_time(attempt: Attempt, call_seconds: float) -> datetime:
 
 
 def _get_quiet_since(attempt: Attempt) -> datetime:
-    """Return when the attempt could no longer send anything: the call ended, or its worker was dead or overdue."""
-    stored_time = attempt.evidence.get("quiet_since")
+    """Return the time after which the attempt can no longer have sent a request."""
+    stored_time = attempt.evidence.get("quiet_since")  # set if its worker stopped before recording a response
     if stored_time:
         return datetime.fromisoformat(stored_time)
     return attempt.finished_at or attempt.send_before
@@ -252,7 +283,7 @@ def _get_unreadable_timeout(step: Step) -> timedelta:
 def _collect_observations(attempt: Attempt, latest: Observation) -> list[tuple[datetime, Observation]]:
     """Return the observations stored on the attempt, followed by the latest one."""
     earlier = []
-    for stored in attempt.evidence.get("looks", []):
+    for stored in attempt.evidence.get("looks", []):  # legacy keys: "looks" are observations, "seen" is their state
         observation = Observation(ObservedState(stored["seen"]), stored["summary"], stored["identity"])
         earlier.append((datetime.fromisoformat(stored["at"]), observation))
     return [*earlier, (database_now(), latest)]

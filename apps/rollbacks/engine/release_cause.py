@@ -22,7 +22,11 @@ BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge, build or
 
 
 def find_release_cause(environment: Environment, deployment: Deployment) -> ReleaseCause:
-    """Return the run that recently made this deployment live or replaced it, and the related incident."""
+    """Return the run and incident that best explain a change to this deployment.
+
+    In order of preference: a run that just switched to or from it, a run whose rollout of it is still pending, a run
+    that may have built it, or else only the latest open incident.
+    """
     recent_runs = list(_filter_recent_runs(environment))
     for run in recent_runs:
         if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
@@ -41,9 +45,10 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
 
 
 def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
-    """Return the runs that may have changed something, latest first, with the time in `acted_at`.
+    """Return the runs that may have changed something, latest first, annotated with when they began to (`acted_at`).
 
-    `first_call_at` is stored only with a call's outcome, and a job on a runner changes the release long before that.
+    `first_call_at` is not enough, because it is only set once a call has ended. A long call that is still open, or a
+    manual step, can change the release before then.
     """
     open_attempts = Attempt.objects.filter(rollback=OuterRef("pk"), state__in=sorted(OPEN_ATTEMPT_STATES))
     manual_steps = Step.objects.filter(rollback=OuterRef("pk"), kind="human").order_by("started_at")
@@ -62,7 +67,10 @@ def _filter_recent_runs(environment: Environment) -> QuerySet[Any]:
 
 
 def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, deployment: Deployment) -> bool:
-    """Return True if the deployment is the run's target, or a copy that the provider has made of it."""
+    """Return True if the deployment is the run's target, or a redeployment of the target's build artefact.
+
+    Some providers roll back by creating a new deployment. `acted_at` is when the run began to make changes.
+    """
     target = run.target
     if target is None:
         return False
@@ -72,15 +80,15 @@ def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, de
     if deployment == target:
         return True
     if run.previous and has_same_artefact(run.previous, target):
-        return False  # only the configuration differs, so the artefact cannot identify a copy
+        return False  # the run changes only configuration, so a matching artefact could belong to either release
     return deployment.created_at >= acted_at and has_same_artefact(deployment, target)
 
 
 def _find_run_with_pending_rollout(environment: Environment, deployment: Deployment) -> Rollback | None:
     """Return the latest run if it has ended, but the provider is still rolling out the target that it requested."""
-    if environment.desired_id != deployment.pk:
+    if environment.desired_id != deployment.pk:  # `desired` is the deployment that is being rolled out
         return None
-    # A stuck rollout can be arbitrarily old.
+    # A stuck rollout can be arbitrarily old, so then look beyond the recent runs.
     runs = _filter_started_runs(environment) if environment.stuck_reason else _filter_recent_runs(environment)
     run = runs.first()
     if run is None or run.target_id != deployment.pk:
@@ -92,6 +100,10 @@ def _find_run_with_pending_rollout(environment: Environment, deployment: Deploym
 
 
 def _describe_run(run: Rollback, *, is_target: bool) -> ReleaseCause:
+    """Attribute a release change to the run, with the progress of its steps that switch traffic.
+
+    `is_target` is True if the run switches to the deployment in question, and False if it switches away from it.
+    """
     positions = _list_switch_positions(run)
     has_undone_switch = _may_have_sent(run, "compensate", positions)
     return ReleaseCause(
@@ -111,6 +123,7 @@ def _list_switch_positions(run: Rollback) -> list[int]:
 def _may_have_built(run: Rollback) -> bool:
     """Return True if the run merged, built or started something that may become a release."""
     steps = load_plan(run)["steps"]
+    # These steps may change the release, but do not switch traffic to a known target.
     positions = [step["position"] for step in steps if step.get("changes_release") and not step.get("serves_traffic")]
     return _may_have_sent(run, "apply", positions)
 

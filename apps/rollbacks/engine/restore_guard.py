@@ -55,14 +55,16 @@ class ConnectionGuard:
         self._lock = threading.RLock()
 
     def verify(self, connection: BaseDatabaseWrapper, **_: object) -> None:
-        """Receive `connection_created`, which Django sends for direct connections and for each checkout from the pool.
+        """On `connection_created`, freeze rollbacks if the database turns out to be restored from an older copy.
+
+        Django sends the signal for every checkout from the pool too, so verified connections are remembered.
 
         Returns only after any necessary freeze has been committed. On an error, closes the connection and re-raises.
         """
         if connection.alias != DEFAULT_DB_ALIAS or connection.connection in self._verified_connections:
             return
         try:
-            # An empty context keeps the freeze out of an event batch that the caller may have open.
+            # Audit events are batched in a context variable. A fresh context keeps ours out of the caller's batch.
             is_verified = Context().run(self._verify_identity)
             if is_verified:
                 self._verified_connections.add(connection.connection)
@@ -71,13 +73,13 @@ class ConnectionGuard:
             raise
 
     def _verify_identity(self) -> bool:
-        """Freeze rollbacks if this is an older copy. Return False if the check must be repeated."""
+        """Freeze rollbacks if the database was restored from an older copy. Return False to be called again later."""
         with connection.cursor() as cursor:
             cursor.execute(SERVER_IDENTITY)
             identity = cursor.fetchone()
         with self._lock:  # other threads wait here until the freeze is committed
-            if identity != self._verified_identity:
-                self._verified_identity = None
+            if identity != self._verified_identity:  # the first check, or a different server
+                self._verified_identity = None  # stays unset if the check fails or is incomplete
                 is_check_complete = halt_if_restored()
                 if not is_check_complete:
                     return False
@@ -86,34 +88,37 @@ class ConnectionGuard:
 
 
 def halt_if_restored() -> bool:
-    """Compare the database's identity with the stored one, and halt all runs if it is an older copy.
+    """Halt all runs if the database is an older copy, such as a restored backup or a promoted standby.
 
-    Returns False if the anchors cannot be read. Only the cluster and its timeline are compared then, so that a broken
-    disk blocks no rollback; the next call checks the anchors.
+    A copy is detected by a changed Postgres cluster identity, or by anchors (audit log checkpoints on disk) that the
+    database lacks. If the anchors cannot be read, compares only the cluster, so that a broken disk blocks no rollback,
+    and returns False so that the caller tries again.
 
     Idempotent and safe to run concurrently: the next worker repeats an interrupted call.
     """
     cluster = _get_cluster_identity()
     stored, _ = DatabaseIdentity.objects.get_or_create(pk=1, defaults={"fingerprint": cluster})
-    # The gap is a digest of the audit log anchors on disk that the database lacks. It is empty if it lacks none.
-    previous_cluster, _, known_gap = stored.fingerprint.partition(ANCHOR_GAP_SEPARATOR)
+    # A fingerprint is the cluster identity, followed by a digest of the missing anchors (the gap) if there are any.
+    previous_cluster, _, previous_gap = stored.fingerprint.partition(ANCHOR_GAP_SEPARATOR)
     try:
         anchor_gap = _hash_missing_anchors()
         anchors_checked = True
-    except OSError:  # reported by the anchor task's log and by doctor
-        anchor_gap = known_gap if cluster == previous_cluster else ""
+    except OSError:  # the anchor task and the `doctor` command report this
+        anchor_gap = previous_gap if cluster == previous_cluster else ""  # on the same cluster, assume no change
         anchors_checked = False
-    identity = cluster + (ANCHOR_GAP_SEPARATOR + anchor_gap if anchor_gap else "")
-    if identity != stored.fingerprint:
-        if anchor_gap or cluster != previous_cluster:
-            _halt_all_runs(RESTORE_MESSAGE.format(before=stored.fingerprint, now=identity))
-        DatabaseIdentity.objects.filter(pk=1, fingerprint=stored.fingerprint).update(fingerprint=identity)
+
+    fingerprint = f"{cluster}{ANCHOR_GAP_SEPARATOR}{anchor_gap}" if anchor_gap else cluster
+    if fingerprint != stored.fingerprint:
+        if anchor_gap or cluster != previous_cluster:  # otherwise an earlier gap has merely closed
+            _halt_all_runs(RESTORE_MESSAGE.format(before=stored.fingerprint, now=fingerprint))
+        DatabaseIdentity.objects.filter(pk=1, fingerprint=stored.fingerprint).update(fingerprint=fingerprint)
     return anchors_checked
 
 
 def halt_as_copy(source: str) -> None:
     """Halt all runs in a database known to be a copy, which a worker might not distinguish from the original."""
     if not get_restore_freezes().exists():
+        # Storing `source` in place of the cluster's identity forces the mismatch that triggers the halt.
         DatabaseIdentity.objects.update_or_create(pk=1, defaults={"fingerprint": source})
         halt_if_restored()
 
@@ -133,7 +138,10 @@ def _get_cluster_identity() -> str:
 
 
 def _hash_missing_anchors() -> str:
-    """Return a short digest of the anchors missing from the database, or "" if none are. Raises OSError."""
+    """Return a short digest of the anchors that the database lacks, or "" if it lacks none. Raises OSError.
+
+    An anchor is a checkpoint of an organisation's audit log that is stored on disk.
+    """
     latest_anchors = sorted(writer.read_latest_anchors().items())
     missing = "".join(
         f" {organisation}:{anchor.seq}" for organisation, anchor in latest_anchors if not writer.matches_chain(anchor)
@@ -155,6 +163,7 @@ def _freeze_all_organisations(reason: str) -> None:
     frozen_ids = Freeze.objects.active().filter(reason=reason).values("organisation_id")
     organisation = Organisation.objects.exclude(pk__in=frozen_ids).order_by("pk").first()
     if organisation:
+        # `freeze_all` freezes every organisation, whichever one it is given.
         freeze_all(organisation, by=SYSTEM, stops="rollbacks", reason=reason)
 
 

@@ -34,7 +34,7 @@ def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | N
     """Move the run to `needs_operator` at this step. Call inside the fenced transaction."""
     if step.state in STEP_IN_PROGRESS_STATES and step.kind != "human":
         transition_step(step, StepState.UNKNOWN, message=reason, cause=cause)
-    elif cause and cause != step.cause:  # its undo is stuck
+    elif cause and cause != step.cause:  # for example, undoing a finished step failed: keep its state, note the cause
         step.cause = cause
         update(step, ("cause",))
     transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
@@ -88,9 +88,10 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
                 reason = describe_failure(steps, changes) or reason
         if state == RollbackState.CANCELLED:
             reason = reason or _get_cancellation_reason(run)
-            if run.state != RollbackState.CANCELLING:
+            if run.state != RollbackState.CANCELLING:  # a run passes through this state before it is cancelled
                 transition_run(run, RollbackState.CANCELLING)
         if state == RollbackState.PAUSED:
+            # The message depends on whether the run's approval is still valid.
             reason = paused_runs.PAUSE_REASONS[paused_runs.get_validity(run)]
         reason = f"{reason} {effect_summary}".strip()
 
@@ -126,7 +127,7 @@ def _close_running_steps(leased_run: LeasedRun) -> None:
 
 def _handle_success(run: Rollback) -> None:
     record_run_event(events.SUCCEEDED, run, by=SYSTEM, title=run.title)
-    if not run.is_unattended_drill:  # its target is no longer live
+    if not run.is_unattended_drill:  # such a drill undoes its changes before it ends
         apply_follow_up(run)
     follow_up_checks.create_stages(run, load_plan(run).get("verification", []))
     recovery.end_after_run(run)
@@ -135,27 +136,26 @@ def _handle_success(run: Rollback) -> None:
 def apply_follow_up(run: Rollback) -> None:
     """After the run's changes are made, record the live release and open the follow-up checklists."""
     if makes_target_live(run):
-        if not _has_missed_switch(run):
+        if not _has_missed_switch(run):  # the steps that switch the release may all have failed or been skipped
             served_release.record_target_live(run)
-    elif run.kind != "rollback":  # rolling forward ends the pin that the rollback left
+    elif run.kind != "rollback":  # a roll-forward lifts the pin with which the rollback blocked new deployments
         lift_pin(run.environment, by=SYSTEM, rollback=run)
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)
 
 
 def makes_target_live(run: Rollback) -> bool:
-    """Return True if the target is live once the run succeeds. Flag, cache and database steps do not change it.
-
-    If the hosting provider reports the live release, only steps verified at the public URL count; a new build, an older
-    backend or a manual check does not. Otherwise, any step that could change the release counts.
-    """
+    """Return True if a successful run means that its target deployment is now the live release."""
     steps = load_plan(run)["steps"]
     if any(step.get("action") == RESUME_GITOPS_ACTION for step in steps):
         return False  # Git decides what goes live
-    if run.kind != "rollback" or any(step.get("serves_traffic") for step in steps):
+    is_roll_forward = run.kind != "rollback"
+    # A "serves_traffic" step succeeds only once the public URL serves the target.
+    if is_roll_forward or any(step.get("serves_traffic") for step in steps):
         return True
     if get_hosting_connection(run.environment):
-        return False
+        return False  # the provider reports what is live, so do not infer it from a build, backend or manual step
+    # Without such a report, trust any step that could change the release. Flag, cache and database steps cannot.
     return any(map(_may_change_release, steps))
 
 
@@ -166,10 +166,11 @@ def _may_change_release(step: StepSpec) -> bool:
 def _has_missed_switch(run: Rollback) -> bool:
     """Return True if every step that could have switched the release was skipped or has failed."""
     steps = load_plan(run)["steps"]
-    switches = [step for step in steps if step.get("serves_traffic")]
-    if not switches:
-        switches = [step for step in steps if _may_change_release(step)]
-    positions = [step["position"] for step in switches]
+    # Prefer the steps that switch traffic to the target. Without any, consider all that may change the release.
+    switching_steps = [step for step in steps if step.get("serves_traffic")]
+    if not switching_steps:
+        switching_steps = [step for step in steps if _may_change_release(step)]
+    positions = [step["position"] for step in switching_steps]
     return bool(positions) and not run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists()
 
 

@@ -45,7 +45,9 @@ class SupervisedCall(CallProgress):
         self.position = position
         self.is_cleanup = is_cleanup
         self._latest_lines: deque[str] = deque(maxlen=MAX_PROGRESS_LINES)
-        self._dirty = self._cancelled = self._closed = False
+        self._dirty = False  # there are unsaved progress lines
+        self._cancelled = False
+        self._closed = False
         self._write_lock = threading.Lock()
 
     def report(self, line: str) -> None:
@@ -55,7 +57,7 @@ class SupervisedCall(CallProgress):
             self._dirty = True
 
     def get_stop_reason(self) -> str:
-        """Return why the call must abort (cancelled, or lease expiring), or "". A takeover relies on it ending."""
+        """Return why the call must abort, or "". It must end before the lease expires and another worker takes over."""
         if self._cancelled:
             return CANCELLED_MESSAGE
         safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
@@ -89,7 +91,7 @@ def supervise_call(leased_run: LeasedRun, position: int, call_seconds: float) ->
     if call_seconds <= settings.ENGINE_CALL_SECONDS:
         yield CallProgress()
         return
-    is_cleanup = "turns_off" in leased_run.planned_steps[position].spec
+    is_cleanup = "turns_off" in leased_run.planned_steps[position].spec  # a cancellation must not interrupt cleanup
     progress = SupervisedCall(leased_run.lease, leased_run.heartbeat, position, is_cleanup=is_cleanup)
     leased_run.heartbeat.on_beat = progress.on_heartbeat
     try:
@@ -115,6 +117,7 @@ class SendPermit:
     connection_id: str
 
     def __call__(self) -> bool:
+        """Return True if a request may be sent now: the lease will last, and the database recently allowed it."""
         safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
         if not self.heartbeat.covers(safety_margin_seconds):
             return False
@@ -128,7 +131,8 @@ class SendPermit:
 
     def _is_still_allowed(self) -> bool:
         """Return True if this worker still holds the run, the run may send requests and no freeze applies."""
-        states = ["running", "cancelling"] if self.is_cleanup else ["running"]
+        states = ["running", "cancelling"] if self.is_cleanup else ["running"]  # cleanup runs even while cancelling
+        # The fencing token changes when another worker takes over.
         leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
         in_environment = Q(environment_id=self.rollback.environment_id)
         is_blocked = in_environment & Q(frozen=True)
