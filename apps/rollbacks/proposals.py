@@ -144,14 +144,25 @@ def build_input(
         raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
     if not definition.keeps_release:
-        require_reason_for_verdict(target, reason, by=by)
-    return ProposalInput(incident, environment, target, previous, revision, definition, {}, by, new_id(), reason=reason)
+        require_reason_for_verdict(target, reason, by=by)  # a target that was rolled back or is known bad needs one
+    return ProposalInput(
+        incident,
+        environment,
+        target,
+        previous,
+        revision,
+        definition,
+        inputs={},
+        requester=by,
+        rollback_id=new_id(),
+        reason=reason,
+    )
 
 
 def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
     """Return the draft, or raise `ApplicationError` if no one could approve it.
 
-    If break-glass is available, an unapprovable start only adds a warning.
+    If only the start lacks approvers and an emergency override (break-glass) is allowed, add a warning instead.
     """
     blockers = get_approval_blockers(
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
@@ -183,10 +194,11 @@ def propose(
 ) -> Rollback:
     """Store the plan and request approval. The run is `awaiting_approval`, or `queued` if none is required.
 
-    A run that changes production or loses data always waits for an explicit start (`submit_ballot`), which counts as
-    an approval. `review_first` makes any other run wait too, so that the proposer can read the plan first. `causes`
-    identifies the people who contributed to a proposal triggered by a signal. A member of `group` waits for the
-    group's joint approval.
+    Even if no approval is required, a run that changes production or loses data waits for someone to start it.
+
+    - `review_first` makes any other run wait too, so that the proposer can read the plan first.
+    - `causes` maps the IDs of the people who triggered an automatic proposal to what they did, such as "reported it".
+    - `group` is the coordinated rollback that the run joins at `group_stage`. Its runs are approved together.
     """
     incident = proposal_input.incident
     requester = proposal_input.requester
@@ -234,7 +246,7 @@ def propose(
     )
     rollback.save(force_insert=True)
     _create_steps(rollback, draft)
-    checklists.open_checklists(rollback, "before")
+    checklists.open_checklists(rollback, "before")  # those to complete before the run
     _record_proposal(rollback, proposal_input, draft)
     if auto_start:
         begin_or_enqueue(rollback, requester)
@@ -247,7 +259,7 @@ def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: P
     title = rollback.title
     actor = SYSTEM if proposal_input.automatic else requester
     record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
-    if rollback.approved_at:
+    if rollback.approved_at:  # the approval rule required no votes
         rule = f"“{draft.policy_decision.name}”"
         record_event(events.AUTHORISED, rollback, by=requester, incident=incident, title=title, rule=rule)
 
@@ -276,9 +288,9 @@ def replan(
 ) -> Rollback:
     """Replace the plan with a new one. Creates a new approval request and voids the existing votes.
 
-    A proposal triggered by a signal then counts as a person's own, so those who contributed to it may approve it. A run
-    whose approval expired while it was paused, with nothing sent, is cancelled and proposed again by the requester.
-    A member of a group is only replanned together with its `group`.
+    - An automatic proposal becomes the requester's own, so people whose actions triggered it may now approve it.
+    - If the approval expired before the paused run changed anything, the run is cancelled and proposed again.
+    - A member of a coordinated rollback can be replanned only with the others. The caller then passes `group`.
     """
     if rollback.group_id and group is None:
         raise ApplicationError(
@@ -328,8 +340,8 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
     approval_expired = paused_runs.is_approval_expired(rollback)
     if not approval_expired:
         _require_can_replan(rollback, by)
-    if verdict := describe_new_verdict(rollback):
-        raise ApplicationError(f"{verdict} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state)
+    if target_warning := describe_new_verdict(rollback):  # the target was found to be bad after planning
+        raise ApplicationError(f"{target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state)
     environment = host_polling.poll_now(rollback.environment)
     return prepare(
         rollback.incident,
@@ -380,7 +392,7 @@ def _store_plan(proposal_input: ProposalInput, draft: PlanDraft) -> Plan:
         canonical=draft.canonical,
         findings=list(draft.findings),
     )
-    stored_plan.refresh_from_db(fields=["hash"])
+    stored_plan.refresh_from_db(fields=["hash"])  # computed by the database
     return stored_plan
 
 
@@ -412,10 +424,10 @@ def _request_approval(
         environment=proposal_input.environment,
         losses=draft.losses,
         risks=draft.risks,
-        confirm=draft.confirm,
+        confirm=draft.confirm,  # text that approvers must type
         rule_reason=draft.policy_decision.explanation[:300],
         by=SYSTEM if proposal_input.automatic else None,
-        waits=wait_for_start or group is not None,
+        waits=wait_for_start or group is not None,  # stay open until someone starts it, even if no votes are needed
         joint=group.joint_approval if group else None,
         causes=causes,
         **draft.policy_decision.as_request_kwargs(),

@@ -26,7 +26,7 @@ def end_after_group(group: RollbackGroup) -> None:
 
 
 def _end(incident: Incident, state: str, reason: str, by: Person | System, ended_run: Rollback | None = None) -> None:
-    """Start monitoring or halt the recovery, unless another environment is still being rolled back.
+    """Update the incident after a rollback ended in `state`, unless another environment is still being rolled back.
 
     The incident is locked first, so that of two runs that end together, the second sees that the first has ended.
     """
@@ -37,7 +37,7 @@ def _end(incident: Incident, state: str, reason: str, by: Person | System, ended
     started_groups = incident.rollback_groups.filter(finished_at=None, current_stage__gt=0)
     if started_runs.exists() or started_groups.exists():
         return
-    if state in APPLIED_STATES:
+    if state in APPLIED_STATES:  # the rollback took effect
         incidents.start_monitoring(incident, by=by)
     else:
         incidents.halt_recovery(incident, reason=reason, by=by)

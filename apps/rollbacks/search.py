@@ -47,6 +47,7 @@ def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[
 
 
 def _build_result(match: RollbackGroup | Rollback, rollback: Rollback, visibility: Visibility) -> SearchResult:
+    """Build the search result for `match`, which is either `rollback` itself or the group that it belongs to."""
     incident = get_label(rollback.incident, visibility)
     return SearchResult(
         id=str(match.pk),
@@ -61,7 +62,7 @@ def _build_result(match: RollbackGroup | Rollback, rollback: Rollback, visibilit
 
 def _build_condition(query: SearchQuery, visibility: Visibility) -> Q:
     """Match a reference such as "RB-7" exactly, or else titles, versions and bare numbers."""
-    prefix, number = query.reference or ("", 0)
+    prefix, number = query.reference or ("", 0)  # "RB-7" gives ("rb", 7), and "7" gives ("", 7)
     if prefix:
         return Q(**{NUMBER_FIELDS[prefix]: number})
 

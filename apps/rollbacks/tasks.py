@@ -16,7 +16,7 @@ logger = logging.getLogger(__name__)
 
 @shared_task(ignore_result=True)
 def advance_rollback(rollback_id: str) -> None:
-    """Advance one rollback. Left to the polling loop until it has checked for a database restore.
+    """Advance one rollback. Does nothing until this worker has checked whether the database was restored from a backup.
 
     The argument is untrusted, since anyone with broker access can send it: invalid and unknown IDs are ignored.
     """
@@ -26,7 +26,7 @@ def advance_rollback(rollback_id: str) -> None:
         logger.warning("Ignoring advance_rollback task with an invalid rollback ID.")
         return
     if worker.is_database_verified():
-        loop.advance(run_id)
+        loop.advance(run_id)  # otherwise the polling loop picks the rollback up later
 
 
 @shared_task(ignore_result=True)

@@ -16,7 +16,7 @@ register = template.Library()
 
 @register.simple_tag
 def history_schema_risks(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[str]]:
-    """Return the schema risk of each row's deployment, in the form that the `for_deployment` filter takes."""
+    """Map the ID of each listed deployment to the database schema warnings about rolling back to it, if it has any."""
     targets = [row.target.deployment for row in history if not row.target.is_live]
     verdicts = assess_targets(targets, environment.rollback_source())
     return {pk: [verdict.loss] for pk, verdict in verdicts.items() if verdict.loss}

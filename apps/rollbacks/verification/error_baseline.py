@@ -20,10 +20,10 @@ NOISE_FACTOR = 1.5  # small samples give varying error rates
 def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     """Run a URL check, tolerating an error rate that was already present before the release.
 
-    The baseline comes only from the external probe's rounds at that time. Without any, the threshold applies unchanged.
+    The earlier rate comes from the portal's own probes. If there are too few of those, the result is left unchanged.
     """
     check_result = run_check(run.environment, check)
-    release = run.previous if run.kind == "rollback" else None
+    release = run.previous if run.kind == "rollback" else None  # the release that is being rolled back
     if check_result.ok or check_result.failing_percent is None or release is None:
         return check_result
 
@@ -31,7 +31,7 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     if baseline_percent is None:
         return check_result
     threshold_percent = check["failing_percent"]
-    if baseline_percent <= threshold_percent:
+    if baseline_percent <= threshold_percent:  # the check would have passed before the release
         return check_result
     is_worse_than_before = check_result.failing_percent > baseline_percent * NOISE_FACTOR
     if is_worse_than_before:
@@ -41,9 +41,8 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
         f"The error rate was already {baseline_percent:.3g}% before {release.version} went live, so these "
         "errors have a different cause that this rollback will not fix."
     )
-    return replace(
-        check_result, ok=True, message=f"{check_result.message} {explanation}", readings=(("done", explanation),)
-    )
+    passed_reading = ("done", explanation)  # a status and its text, as listed on the run's page
+    return replace(check_result, ok=True, message=f"{check_result.message} {explanation}", readings=(passed_reading,))
 
 
 def _get_rollout_start(release: Deployment) -> datetime:

@@ -63,6 +63,7 @@ def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
             wake_at=begins_at,
         )
 
+    # `stage_specs` has only the automated checks. The playbook's manual items become checklists.
     for stage in get_definition(run.revision).verification:
         if stage.items:
             ends_at = now + timedelta(minutes=stage.until_minutes)
@@ -100,7 +101,7 @@ def _check_stage(stage_id: UUID) -> bool:
 
 @transaction.atomic
 def _claim_stage(stage_id: UUID) -> FollowUpStage | None:
-    """Claim a due stage for `CLAIM_DURATION`. Return None if another worker has it."""
+    """Claim a due stage of post-rollback checks by marking it as running (ASKING). None if another worker has it."""
     now = database_now()
     stage = (
         FollowUpStage.objects.select_for_update(skip_locked=True, of=["self"])
@@ -116,11 +117,12 @@ def _claim_stage(stage_id: UUID) -> FollowUpStage | None:
 
 
 def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime | None) -> CheckSample:
-    """Run one check over the period since the run's last change. Call outside a transaction."""
+    """Run one check on the data after `since`, the time of the run's last change. Call outside a transaction."""
     spec = planned_step.spec
     name = spec["name"]
-    # The check may fail for as long as its timeout exceeds the time for which it must keep passing.
-    grace_period = timedelta(seconds=spec["gives_up_seconds"] - spec.get("holds_seconds", 0))
+    timeout_seconds = spec["gives_up_seconds"]
+    must_pass_for_seconds = spec.get("holds_seconds", 0)
+    grace_period = timedelta(seconds=timeout_seconds - must_pass_for_seconds)  # how long it may keep failing
     if not is_provider_check(planned_step):
         url_result = error_baseline.run_url_check(rollback, spec["check"])
         return CheckSample(name, url_result.ok, url_result.message, grace_period)
@@ -128,9 +130,10 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
         access = planned_step.get_read_access(rollback)
         provider_result = run_provider_check(planned_step, access, baseline={}, since=since)
     except ObjectDoesNotExist:
-        return CheckSample(name, None, "The connection for this check no longer exists.", grace_period)
+        message = "The connection for this check no longer exists."
+        return CheckSample(name, passed=None, text=message, grace_period=grace_period)
     except (DecryptionError, EncryptionKeysError) as error:
-        return CheckSample(name, None, str(error), grace_period)
+        return CheckSample(name, passed=None, text=str(error), grace_period=grace_period)
     return CheckSample(name, provider_result.passed, provider_result.message, grace_period)
 
 
@@ -138,6 +141,7 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
 def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) -> None:
     """Store the results, unless another worker has claimed the stage in the meantime."""
     stage = FollowUpStage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
+    # A claim sets the state to ASKING (checks in progress), and is identified by its `wake_at`.
     if stage.wake_at != claimed_stage.wake_at or stage.state != StageState.ASKING:
         return
     now = database_now()
@@ -152,7 +156,7 @@ def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) 
     evaluation = evaluate_stage(samples, previous, now, stage.begins_at, stage.ends_at)
     stage.results = {name: status.as_row() for name, status in evaluation.statuses.items()}
     for name, status in evaluation.statuses.items():
-        if name not in previous or previous[name].mark != status.mark:
+        if name not in previous or previous[name].mark != status.mark:  # `mark` is "passed", "failed" or "unknown"
             _record_stage_event(
                 events.STAGE_OBSERVED, claimed_stage.rollback, stage, name=name, message=status.text, mark=status.mark
             )
@@ -232,10 +236,10 @@ def evaluate_stage(
     begins_at: datetime,
     ends_at: datetime,
 ) -> StageEvaluation:
-    """Return the stage's state after these samples.
+    """Evaluate a stage, a period of repeated checks after a rollback, given the latest sample of each check.
 
     It fails as soon as a check has failed for its whole grace period. It passes only if all checks pass at its end, and
-    is unknown if one is unreadable then.
+    is unknown if one is unreadable then. Until it is decided, its state is ASKING, which means "keep polling".
     """
     statuses = {sample.name: _update_status(sample, previous.get(sample.name), now) for sample in samples}
     timed_out = []

@@ -56,9 +56,10 @@ class HoldProgress:
         return max(MIN_FINAL_POLL_SECONDS, min(interval, seconds_left))
 
     def will_time_out(self, started_at: datetime, timeout: timedelta) -> bool:
-        """Return True if the step will time out before the hold time can be reached."""
-        slack = timedelta(seconds=self.next_poll_seconds)
-        deadline = started_at + timeout + self.unobserved + slack
+        """Return True if the step will time out before the check can have passed for the required duration."""
+        # Time in which no worker polled does not count against the timeout, and neither does one last poll interval.
+        poll_interval = timedelta(seconds=self.next_poll_seconds)
+        deadline = started_at + timeout + self.unobserved + poll_interval
         earliest_completion = self.completes_at or (self.polled_at + self.required)
         return earliest_completion > deadline
 
@@ -85,7 +86,10 @@ def parse_progress(stored: StoredHold | None) -> HoldProgress | None:
 
 
 def apply_poll(previous: HoldProgress | None, passing: bool | None, now: datetime, required: timedelta) -> HoldProgress:
-    """Return the progress after one more poll. `passing` is None if the source was unreadable."""
+    """Update the progress of a check that must pass continuously for `required`, after one more poll.
+
+    `passing` is None if the source was unreadable. A failure restarts the count. An unreadable or late poll pauses it.
+    """
     if previous is None:
         return HoldProgress(required, polled_at=now, passing_since=now if passing else None)
 

@@ -21,13 +21,13 @@ CLOCK_TOLERANCE = timedelta(seconds=2)
 
 
 def get_last_change_at(planned_steps: Mapping[int, PlannedStep], steps: Iterable[Step]) -> datetime | None:
-    """Return when the run's last automated change finished, else its last manual step, or None if it had neither."""
+    """Return when the run's last automated change finished. Fall back to its last manual step, and then to None."""
     automated_times = []
     manual_times = []
     for step in steps:
         if step.finished_at is None or step.state == StepState.SKIPPED:
             continue
-        if planned_steps[step.position].mutating_connection_id:
+        if planned_steps[step.position].mutating_connection_id:  # the step changes something through a provider
             automated_times.append(step.finished_at)
         if step.kind == "human":
             manual_times.append(step.finished_at)
@@ -45,10 +45,10 @@ def get_first_reading_at(planned_step: PlannedStep, since: datetime) -> datetime
 
 
 def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: datetime, now: datetime) -> CheckResult:
-    """Run a metric check over the part of its window that is after `since`. Never raises."""
+    """Run a metric check, shortening its time window to cover only data after the change at `since`. Never raises."""
     elapsed_minutes = math.floor((now - since).total_seconds() / 60)
     window_minutes = min(float(planned_step.check_call.parameters["window_minutes"]), float(elapsed_minutes))
-    # If the source's window reaches back before the change, retry once with a shorter one.
+    # A source may round or lag, and so still include data from before the change. Then retry once with less.
     for _ in range(2):
         if window_minutes < _get_min_window(planned_step):
             break
@@ -75,7 +75,10 @@ def _query_window(planned_step: PlannedStep, access: ConnectionConfig, window_mi
 
 
 def _get_overlap_minutes(check_result: CheckResult, window_minutes: float, since: datetime, now: datetime) -> float:
-    """Return how far the measurement extends to before the change, since sources round and lag."""
+    """Return how many minutes of the measured window precede the change at `since`. Zero or less means none.
+
+    The window can differ from the requested one, because metric sources round its length and lag behind.
+    """
     actual_window = timedelta(seconds=check_result.window_seconds or window_minutes * 60)
     window_end = check_result.as_of or now
     window_start = window_end - actual_window

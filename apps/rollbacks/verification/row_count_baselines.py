@@ -50,7 +50,7 @@ def get_release_baseline(run: Rollback, planned_step: PlannedStep, access: Conne
     if release is None:
         return None
     if isinstance(planned_step.provider, SupportsHistoricalCounts):
-        baseline_at = release.deployed_at - MIGRATION_LEAD_TIME
+        baseline_at = release.deployed_at - MIGRATION_LEAD_TIME  # its migrations may have run before it went live
         check_result = planned_step.provider.counted_at(access, planned_step.check_call, baseline_at)
         if check_result and check_result.counts:
             return _build_baseline(check_result.counts, baseline_at, release.version)
@@ -85,7 +85,10 @@ def run_due_counts() -> int:
 
 
 def _run_counts(binding: EnvironmentConnection, list_checks: Callable[[UUID], list[Check]]) -> int:
-    """Run the due counts that playbooks make through a production connection. Return how many were attempted."""
+    """Take the row counts that playbook checks will later compare with, if due. Return how many were attempted.
+
+    `binding` links an environment to a database connection. Only production is counted.
+    """
     if not binding.environment.is_production:
         return 0
     count_check_names = _get_count_check_names(registry.get_provider(binding.connection.provider))
@@ -116,7 +119,8 @@ def _build_unique_calls(checks: Iterable[Check]) -> list[ActionCall]:
         placeholders = list(iter_nested_names(check.parameters))
         if not placeholders:
             call = ActionCall(check.name, dict(check.parameters))
-            calls_by_key[_build_query_key(connection_id="", call=call)] = call
+            query_key = _build_query_key(connection_id="", call=call)  # all calls use the same connection
+            calls_by_key[query_key] = call
     return list(calls_by_key.values())
 
 

@@ -32,7 +32,7 @@ COUNT_TIMEOUT_SECONDS = 30
 
 
 def take_baseline(leased_run: LeasedRun, position: int) -> None:
-    """Count once, and store the counts or the error on the check step that will compare them."""
+    """Count database rows before the run changes anything, for the check step at `position` to compare with later."""
     leased_run.heartbeat.start_phase(COUNT_TIMEOUT_SECONDS)
     journal = Journal()
     planned_step = leased_run.planned_steps[position]
@@ -41,6 +41,7 @@ def take_baseline(leased_run: LeasedRun, position: int) -> None:
         with journal.capture():
             access = leased_run.get_access(planned_step)
             check_result = planned_step.provider.run_check(access, planned_step.check_call)
+            # Also look up the counts from before the release that is being rolled back.
             release_baseline = row_count_baselines.get_release_baseline(leased_run.rollback, planned_step, access)
     except ObjectDoesNotExist:
         check_result = unknown_result("The connection used to count rows no longer exists.")
@@ -58,7 +59,7 @@ def take_baseline(leased_run: LeasedRun, position: int) -> None:
                 step.baseline["released"] = release_baseline
             record_run_event(events.ROWS_COUNTED, run, by=SYSTEM, counts=counts, position=position, message=message)
         else:
-            step.baseline = {"uncounted": message}
+            step.baseline = {"uncounted": message}  # why counting failed
             record_run_event(events.ROWS_NOT_COUNTED, run, by=SYSTEM, position=position, message=message)
         update(step, ("baseline",))
         leased_run.write_log_lines(journal, position)
@@ -108,10 +109,11 @@ class CountComparison:
         if self.is_within_limits:
             return ""
         lost_since_release = self.lost_since_release or 0
-        # Report the larger of the two losses.
+        # Rows are compared with two earlier counts: before the release and before the run. Report the larger loss.
         if lost_since_release > self.max_lost and lost_since_release > self.lost:
             change_text = f"{self.before_release:,} before, {self.after:,} now"
             return f"{self.name}: {_format_rows_are(lost_since_release)} missing since the release ({change_text})."
+
         change_text = f"{self.before:,} before the run, {self.after:,} now"
         limit = self.max_lost if self.lost else self.max_gained
         if limit:
@@ -174,13 +176,14 @@ def build_table_rows(baseline: StepBaseline) -> list[dict[str, str]]:
 
 
 def _build_table_row(count: StoredComparison) -> dict[str, str]:
+    """Format one table's row counts from before the release ("released"), before the rollback and after it."""
     before_release = count.get("before_release")
     row = {
         "name": count["name"],
         "before": f"{count['before']:,}",
         "released": "" if before_release is None else f"{before_release:,}",
     }
-    if count["after"] is None:
+    if count["after"] is None:  # not recounted yet
         return {**row, "state": "", "after": "–", "difference": "–", "lost": "–"}
     lost = max(count["lost"], count.get("lost_since_release") or 0)
     return {
@@ -195,6 +198,7 @@ def _build_table_row(count: StoredComparison) -> dict[str, str]:
 def _build_comparisons(
     baseline: StepBaseline, after: Mapping[str, int], parameters: Mapping[str, Any]
 ) -> list[CountComparison]:
+    """Compare each row count `after` the run with those from before the run and, if known, before the bad release."""
     max_lost = parameters.get("may_lose") or 0
     max_gained = parameters.get("may_gain")
     release_counts = baseline["released"]["counts"] if "released" in baseline else {}

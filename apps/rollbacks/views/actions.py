@@ -88,13 +88,14 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
         "rollback": rollback,
         "viewed_hash": viewed_hash,
         "is_same_plan": is_same_plan,
-        "strip": build_run_header_context(rollback.incident, get_visibility(request.person)),
+        "strip": build_run_header_context(rollback.incident, get_visibility(request.person)),  # the incident header
         **diff,
     }
     return render(request, "rollbacks/changed.html", context, status=status)
 
 
 def _describe_production_change(rollback: Rollback) -> dict[str, object]:
+    """Describe how the live release has changed since planning, in the context format of `compare_plans`."""
     live = rollback.environment.live
     planned_live = rollback.previous
     live_version = live.version if live else "unknown"
@@ -132,7 +133,7 @@ def create_resumption(request: Request, pk: UUID) -> HttpResponse:
     """Resume the run, or request one more approval after a long pause."""
     rollback = get_rollback_or_404(request, pk)
     rollback = commands.resume(rollback, by=request.person, reason=ReasonForm(request.POST).get_reason())
-    if rollback.pause_requested:
+    if rollback.pause_requested:  # still paused, so resuming is waiting for that approval
         messages.info(
             request, "Approval requested. After a long pause, one more user must approve before the run resumes."
         )

@@ -57,8 +57,9 @@ def severity_suggestion(request: Request) -> HttpResponse:
 def create_choice(request: Request, incident: UUID) -> HttpResponse:
     """Record the decision and redirect to its proposal form."""
     visible_incident = get_internal_incident(request, incident)
-    focused = _select_environment(request, visible_incident).focused_incident
-    assessment = assess_incident(focused, _build_form(focused, request.POST).answers)
+    # The same incident, but with the environment that the user selected as its own.
+    focused_incident = _select_environment(request, visible_incident).focused_incident
+    assessment = assess_incident(focused_incident, _build_form(focused_incident, request.POST).answers)
     data = clean_or_raise(StrategyForm(request.POST))
     strategy = data["strategy"]
     playbook = data["playbook"]
@@ -82,21 +83,25 @@ def _select_environment(request: Request, incident: Incident) -> EnvironmentSele
 
 def _build_context(request: Request, incident: Incident) -> dict[str, object]:
     selection = _select_environment(request, incident)
-    focused = selection.focused_incident
-    form = _build_form(focused, request.GET)
+    focused_incident = selection.focused_incident  # the incident, with the selected environment as its own
+    form = _build_form(focused_incident, request.GET)
     return {
-        "incident": focused,
+        "incident": focused_incident,
         "selection": selection,
         "form": form,
-        "incident_advice": assess_incident(focused, form.answers),
+        "incident_advice": assess_incident(focused_incident, form.answers),
         "may_propose": may_propose(request.person, selection.environment),
         "may_lead": may_lead(request.person, incident),
-        "is_standalone": request.GET.get("own") == "1",
+        "is_standalone": request.GET.get("own") == "1",  # the advice is on a page of its own
     }
 
 
 def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str, incident: Incident) -> str:
-    """Return the URL for acting on the choice. A hotfix can be proposed only once its release is registered."""
+    """Return the proposal form's URL for the selected recovery strategy, or else the incident's page.
+
+    A hotfix can be proposed only once its release is registered. `assessment.incident` is a copy of `incident` whose
+    environment is the one that the user selected, which may not be the incident's primary one.
+    """
     if strategy == RecoveryStrategy.ROLLBACK:
         kind = "rollback"
     elif strategy == RecoveryStrategy.HOTFIX and _has_newer_deployment(assessment.incident.environment):

@@ -72,9 +72,9 @@ class DryRunForm(forms.Form):
 
 @require_http_methods(["GET", "POST"])
 def dry_run_page(request: Request, slug: str) -> HttpResponse:
-    """Show what a revision would do, by default the latest in the likeliest environment.
+    """Simulate a playbook revision, for a selected incident or else for a selected environment and severity.
 
-    Only POST runs the provider checks that come from a draft or an input.
+    User-defined provider queries ("custom reads") run only on POST, because following a link must not trigger them.
     """
     person = request.person
     is_post = request.method == "POST"
@@ -83,9 +83,11 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     playbook = get_or_404(Playbook.objects.select_related("organisation", "published"), request, slug=slug)
     revision = _get_revision(request, playbook)
     incidents = dry_run.list_recent_incidents(person)
-    incident = next((incident for incident in incidents if str(incident.pk) == data.get("incident")), None)
+    incident = next((recent for recent in incidents if str(recent.pk) == data.get("incident")), None)
     form = DryRunForm(data, get_definition(revision), person, has_incident=incident is not None)
-    selection = simulation = None
+
+    selection = None
+    simulation = None
     if incident:
         selection = select_environment(request, incident, request.path, incident=incident.pk, revision=revision.number)
         if form.is_valid():
@@ -103,8 +105,9 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         simulation = dry_run.simulate_in(
             revision, environment, by=person, severity=severity, runs_custom_reads=is_post, **form.get_options()
         )
+
     context = {
-        **build_editor_header_context(playbook, "try", person),
+        **build_editor_header_context(playbook, "try", person),  # "try" is the editor's dry run tab
         "revision": revision,
         "options_form": form,
         "has_environments": bool(incident or form.data.get("environment")),

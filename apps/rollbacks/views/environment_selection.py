@@ -29,7 +29,10 @@ class EnvironmentSelection:
 
 
 def select_environment(request: Request, incident: Incident, path: str, /, **params: object) -> EnvironmentSelection:
-    """Return the requested environment, by default the primary. Links lead to `path`. Raises `NotFoundError`."""
+    """Return the environment that the request selects, by default the incident's primary one. Raises `NotFoundError`.
+
+    The result also has a link to `path` with `params` for each environment, so that the user can switch between them.
+    """
     environment_id = SelectionForm(request.POST, request.GET).get_selection("environment")
     environments = scope.get_environments(incident)
     selected = environments[0]

@@ -57,14 +57,14 @@ def freeze_list(request: Request) -> HttpResponse:
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
     active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
-    held_runs = []
+    unfinished_runs = []
     if active:
-        for held_run in list_freezable_runs(request.organisation.pk):
-            if any(can_see(request.person, environment) for environment in held_run.environments):
-                held_runs.append(held_run)
+        for run in list_freezable_runs(request.organisation.pk):
+            if any(can_see(request.person, environment) for environment in run.environments):
+                unfinished_runs.append(run)
     context = {
         "form": form,
-        "freeze_rows": [_build_row(request, freeze, held_runs, active) for freeze in active],
+        "freeze_rows": [_build_row(request, freeze, unfinished_runs, active) for freeze in active],
         "lifted_freezes": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
         "pins": paginate_history(request, _get_active_pins(request), order="-since"),
         "may_freeze": permissions.may_freeze_somewhere(request.person),
@@ -86,17 +86,16 @@ def request_lift(request: Request, freeze_id: str) -> HttpResponse:
 
 
 def _build_row(
-    request: Request, freeze: Freeze, all_held_runs: list[BlockedRun], active_freezes: list[Freeze]
+    request: Request, freeze: Freeze, unfinished_runs: list[BlockedRun], active_freezes: list[Freeze]
 ) -> FreezeRow:
-    approval_request = (
-        freeze.approval_request
-        if freeze.approval_request and freeze.approval_request.state == ApprovalState.OPEN
-        else None
-    )
-    vote_permission = may_vote(request.person, approval_request, now=database_now()) if approval_request else None
-    held_runs = filter_blocked_by(freeze, all_held_runs)
-    resuming_runs = list_resuming_runs(freeze, all_held_runs, active_freezes)
-    return FreezeRow(freeze, format_scope(freeze), approval_request, vote_permission, held_runs, resuming_runs)
+    """Return a freeze with its open lift request, the runs that it blocks, and those that lifting it would resume."""
+    lift_request = None
+    if freeze.approval_request and freeze.approval_request.state == ApprovalState.OPEN:
+        lift_request = freeze.approval_request
+    vote_permission = may_vote(request.person, lift_request, now=database_now()) if lift_request else None
+    blocked_runs = filter_blocked_by(freeze, unfinished_runs)
+    resuming_runs = list_resuming_runs(freeze, unfinished_runs, active_freezes)
+    return FreezeRow(freeze, format_scope(freeze), lift_request, vote_permission, blocked_runs, resuming_runs)
 
 
 def _get_active_pins(request: Request) -> QuerySet[Pin]:

@@ -117,8 +117,8 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """Worker availability and its effect on the viewer's ballot. Responds with 204 if it has not changed."""
-    get_minimal_rollback_or_404(request, pk)
+    """Re-render the worker status and the viewer's voting form. Responds with 204 if availability has not changed."""
+    get_minimal_rollback_or_404(request, pk)  # a cheap access check
     # `were` is "1" if any worker was running when the page was last rendered.
     has_workers = "1" if count_live_workers() else "0"
     if request.GET.get("were") == has_workers:
