@@ -125,10 +125,10 @@ class SchemaVerdict:
 
     @property
     def is_satisfied(self) -> bool:
-        """Whether no known incompatibility remains.
+        """Whether the plan leaves no known incompatibility between the target and the database.
 
-        A database step is assumed to reverse the reported migrations, but not a breaking change that was found in the
-        database catalogue, because nothing links a step to such a change.
+        A step that changes the database is assumed to reverse the migrations that releases reported. It does not
+        resolve `breaking_changes`, which were found by inspecting the schema, because nothing links a step to them.
         """
         return not self.breaking_changes and not self._has_unreversed_migrations
 
@@ -147,14 +147,16 @@ class SchemaVerdict:
 
     @property
     def has_evidence(self) -> bool:
-        """Whether the verdict rests on a catalogue, on a reported migration, or on every release reporting none."""
+        """Whether the verdict is based on inspecting the database schema or on the releases' migration reports."""
         if self.evidence or self.migrations:
             return True
+        # Otherwise a definite verdict means that every release reported no migrations, unless the target is already
+        # live and nothing had to be checked.
         return not self.unknown_reason and not self.is_target_live
 
     @property
     def findings(self) -> list[Finding]:
-        """The remarks for approvers on the age of the evidence and on gaps in it. They block nothing."""
+        """Non-blocking notes for approvers on when the schema was last read, and on any unknown migrations."""
         findings = schema_changes.list_read_findings(self.evidence) if self.evidence else []
         if not self.unknown_reason:
             return findings
@@ -233,7 +235,7 @@ class SchemaVerdict:
             "steps": list(self.steps),
             "migrations": [migration.as_json() for migration in self.migrations],
         }
-        if self.evidence:
+        if self.evidence:  # the database's schema was inspected
             spec["changes"] = [schema_changes.serialize_change(assessed) for assessed in self.changes[:max_changes]]
             spec["change_count"] = len(self.changes)
         if self.breaking_changes:
@@ -242,15 +244,16 @@ class SchemaVerdict:
 
 
 def get_plan_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
-    """Return the verdict of a stored plan, or None for a roll-forward or an older plan that has none.
+    """Return whether a stored plan's target is compatible with the database schema. None for a roll-forward.
 
-    A plan stores a verdict only if it rests on evidence. Any other plan's verdict is unknown.
+    A plan stores this verdict only if the schema was inspected or migrations were reported. Otherwise it is rebuilt
+    here: compatible if the target was already live, and unknown if not.
     """
     if "schema" in plan:
         return plan["schema"].copy()
     if plan["kind"] != "rollback":
         return None
-    # Older plans mention a newer migration only in "stays", their list of what is not reverted.
+    # Older plans note migrations only as text in "stays" (what is not reverted), from which no verdict can be rebuilt.
     if any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
         return None
 
@@ -271,7 +274,10 @@ def assess_target(target: Deployment, live: Deployment | None) -> SchemaVerdict:
 
 
 def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> dict[UUID, SchemaVerdict]:
-    """Return the schema verdicts of several targets in one environment, by target ID, with no query per target."""
+    """Return whether each rollback target is compatible with the current database schema, by target ID.
+
+    The targets are in the environment of `live`. There is no query per target.
+    """
     if live is None:
         reason = "The live release is unknown."
         return {target.pk: SchemaVerdict(target.version, unknown_reason=reason) for target in targets}
@@ -279,7 +285,7 @@ def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> di
         return {}
     earliest_deployed_at = min(target.deployed_at for target in targets)
     releases = _list_releases_since(earliest_deployed_at, live)
-    # A target that runs the live code is as compatible as the live release, so it needs no evidence.
+    # Load the schema changes observed since each target. One that runs the live code needs no such evidence.
     targets_with_other_code = [target for target in targets if target != live and not target.has_same_release(live)]
     evidence = load_evidence(targets_with_other_code, live) if targets_with_other_code else {}
     return {target.pk: _build_verdict(target, live, releases, evidence.get(target.pk)) for target in targets}
@@ -300,15 +306,16 @@ def predict_database_steps(definition: Definition) -> tuple[int, ...]:
     for position, step in enumerate(definition.steps, start=1):
         if not isinstance(step, ActionStep):
             continue
-        offers = get_installed_catalogue().get_actions(step.use)
-        if any(_changes_database(step.role, step.action, str(offer.action.risk)) for offer in offers):
+        implementations = get_installed_catalogue().get_actions(step.use)  # one per provider that has the action
+        risks = (str(implementation.action.risk) for implementation in implementations)
+        if any(_changes_database(step.role, step.action, risk) for risk in risks):
             positions.append(position)
     return tuple(positions)
 
 
 def _changes_database(role: str, action: str, risk: str) -> bool:
     """Return whether the action changes or restores the database."""
-    if action in AVAILABILITY_ACTIONS:
+    if action in AVAILABILITY_ACTIONS:  # pausing or unpausing leaves the schema as it is
         return False
     # The role matters, because `is_restore` also matches actions such as `flags.restore_targeting`.
     return role in ("database", "backend") and is_restore(role, action, risk)
@@ -325,11 +332,12 @@ def _list_releases_since(since: datetime, live: Deployment) -> list[Deployment]:
 def _build_verdict(
     target: Deployment, live: Deployment, releases: Sequence[Deployment], evidence: CatalogueEvidence | None
 ) -> SchemaVerdict:
-    """Return the verdict on rolling back from `live` to `target`.
+    """Return whether `target` can run against the current database schema after a rollback from `live`.
 
-    It is unknown if the catalogue `evidence` has a gap or, without evidence, if a release has no migration report.
+    `evidence` holds the changes found by inspecting the schema. The result is unknown if that history is incomplete
+    (`gap`) or, without evidence, if a replaced release did not report its migrations.
     """
-    # A release with the target's timestamp may be the later one, as in an import that has only dates.
+    # Count equal timestamps as later: imported history may have only dates, which leaves the order unknown.
     later_releases = [
         release for release in releases if release != target and release.deployed_at >= target.deployed_at
     ]
@@ -341,6 +349,7 @@ def _build_verdict(
     if evidence:
         unknown_reason = evidence.gap.describe(target.version) if evidence.gap else ""
         return replace(verdict, evidence=evidence, unknown_reason=unknown_reason)
+
     replaced_releases = later_releases if live in later_releases else [*later_releases, live]
     unreported_versions = [release.version for release in replaced_releases if not release.has_migration_report]
     if not unreported_versions:
@@ -349,10 +358,10 @@ def _build_verdict(
 
 
 def _collect_migrations(releases: Iterable[Deployment], target: Deployment) -> tuple[AppliedMigration, ...]:
-    """Return each migration once, attributed to the first release that had it. The target's own are excluded."""
+    """Return the migrations of `releases` that the target lacks. Both the releases and the result are latest first."""
     target_migration_ids = {migration["id"] for migration in target.migrations}
     migrations_by_id = {}
-    # Releases come latest first, so the earliest one overwrites the others. `reversed` puts migrations in that order.
+    # If several releases list a migration, the earliest is visited last, so the migration is attributed to it.
     for release in releases:
         for migration in reversed(release.migrations):
             migrations_by_id[migration["id"]] = AppliedMigration(
@@ -387,8 +396,8 @@ def _can_create_issue(environment: Environment) -> bool:
     binding = environment.connections.filter(role=role).select_related("connection").first()
     if binding is None:
         return False
-    offers = get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
-    return any(offer.provider == binding.connection.provider for offer in offers)
+    implementations = get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
+    return any(implementation.provider == binding.connection.provider for implementation in implementations)
 
 
 def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
@@ -396,7 +405,8 @@ def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
     lines = ["The code was rolled back, but these migrations are still applied:"]
     for migration in breaking:
         reversal = f" To reverse: {migration.down}" if migration.down else ""
-        lines.append(f"- {migration.id} from {migration.version} {migration.because}.{reversal}")
+        explanation = migration.because  # such as "is a breaking change for older code and can be reversed"
+        lines.append(f"- {migration.id} from {migration.version} {explanation}.{reversal}")
     description = escape_braces("\n".join(lines))
     return ActionStep(
         name=ISSUE_STEP_NAME,
@@ -404,6 +414,7 @@ def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
         role=role,
         action=action,
         parameters={
+            # The placeholders in braces are filled in when the step is planned or sent.
             "title": "Write compensating migrations for {target.version}",
             "description": f"{description}\n\n{{incident.title}}. {{incident.url}}",
             "priority": "urgent",

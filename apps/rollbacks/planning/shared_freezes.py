@@ -25,7 +25,10 @@ class FrozenStep:
 
 
 def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch) -> list[FrozenStep]:
-    """Return the first unfinished frozen step, once per freeze that blocks it. No query if nothing is frozen."""
+    """Find the first unfinished step that would make a change through a frozen connection.
+
+    Return one entry for each freeze that blocks that step. No query if nothing is frozen.
+    """
     frozen_connection_ids = set(freeze_switch.frozen_connections)
     if not frozen_connection_ids:
         return []

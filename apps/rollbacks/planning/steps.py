@@ -67,9 +67,10 @@ class StepContext:
 def plan_step(
     environment: Environment, step: Step, position: int, values: Mapping[str, object], readings: list[PartReading]
 ) -> StepSpec:
-    """Return the step's plan entry, and append the parts to observe to `readings`.
+    """Return a playbook step's plan entry. Raises `InvalidInputError`, naming the field, if the step can never run.
 
-    `values` are the placeholder values. Raises `InvalidInputError`, naming the field, for a step that can never run.
+    `values` fill the step's placeholders. An action also appends to `readings` the provider reads that the caller must
+    perform to learn its current state.
     """
     label = f"Follow-up check “{step.name}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
     context = StepContext(environment, label, values)
@@ -86,7 +87,7 @@ def plan_step(
         return {**base, "kind": "check", "check": _plan_url_check(step, context), **_get_check_timings(step)}
     if isinstance(step, HumanStep):
         return _plan_manual_step(step, base, context)
-    if isinstance(step, GateStep):
+    if isinstance(step, GateStep):  # waits for an approval, with no timeout
         typical_seconds = step.usual_seconds or DEFAULT_MANUAL_SECONDS
         return {**base, "kind": "gate", "usual_seconds": typical_seconds, "gives_up_seconds": 0}
     assert isinstance(step, ActionStep)
@@ -109,7 +110,7 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
         "instructions": context.render(step.instructions),
         "evidence": step.evidence,
         "usual_seconds": step.usual_seconds or DEFAULT_MANUAL_SECONDS,
-        "gives_up_seconds": step.gives_up_seconds or 0,
+        "gives_up_seconds": step.gives_up_seconds or 0,  # the timeout; 0 means none
     }
     if step.risk is not Risk.SAFE:
         spec["risk"] = str(step.risk)
@@ -149,9 +150,10 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
     """Return the plan entry of a provider check, including its connection."""
     check = step.check
     connection = _require_connection(check.role, context)
+    # Credentials are withheld if the connection's destination has changed. Only an optional check is still planned.
     withheld_reason = credentials.get_withheld_reason(connection)
     if withheld_reason and step.on_failure != OnFailure.CONTINUE:
-        if base["position"] == FOLLOW_UP_POSITION:
+        if base["position"] == FOLLOW_UP_POSITION:  # a post-rollback check has no step number for the error to cite
             raise context.build_error(withheld_reason, "credentials_withheld")
         raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
     provider = registry.get_provider(connection.provider)
@@ -165,7 +167,7 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
         "unit": declaration.unit,
         "parameters": dict(call.parameters),
     }
-    if declaration.counts:
+    if declaration.counts:  # the check compares row counts with a baseline
         check_spec["counts"] = True
     return {
         **base,
@@ -205,7 +207,11 @@ def _serialize_connection(role: str, provider: Provider, connection: Connection)
 
 
 def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, readings: list[PartReading]) -> StepSpec:
-    """Return an action's plan entry, and append one reading per part to `readings`."""
+    """Return an action step's plan entry. Raises `InvalidInputError` if the action cannot run.
+
+    An action is applied in parts, such as one per feature flag. For each part, a pending read of its current state is
+    appended to `readings`, for the caller to perform.
+    """
     if step.role in READ_ONLY_ROLES:
         raise context.build_error(f"{step.role} connections are read-only.")
     connection = _require_connection(step.role, context)
@@ -227,6 +233,7 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
     _set_parameters(step, spec, parameters, context.values)
 
     is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
+    # Credentials are withheld if the connection now points to a destination other than the one they were saved for.
     withheld_reason = credentials.get_withheld_reason(connection)
     if not withheld_reason:
         access = _load_config(connection, base["position"])
@@ -239,8 +246,8 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         call = ActionCall(step.action, parameters, part)
         if problems := provider.validate_action(call):
             raise context.build_error(problems[0])
-        if seconds := provider.call_seconds(access, call):
-            spec["call_seconds"] = max(seconds, spec.get("call_seconds", 0))
+        if call_timeout := provider.call_seconds(access, call):
+            spec["call_seconds"] = max(call_timeout, spec.get("call_seconds", 0))
         readings.append(PartReading(spec, provider, access, call, skip_reason=withheld_reason))
     return spec
 
@@ -255,22 +262,22 @@ def _build_action_spec(
         "kind": "action",
         **provider_fields,
         "action": step.action,
-        "parts": parts,
+        "parts": parts,  # the resources to change one at a time, such as feature flags
         "risk": str(action.risk),
         "idempotency_class": str(action.idempotency_class),
         "settle_seconds": action.settle_seconds,
         "max_attempts": action.max_attempts,
         "usual_seconds": step.usual_seconds or action.usual_seconds,
         "gives_up_seconds": step.gives_up_seconds or action.timeout_seconds,
-        "undo": action.undo,
+        "undo": action.undo,  # text that describes how it is undone
         "serves_traffic": action.serves_traffic,
         "changes_release": action.serves_traffic or deploys_release,
-        "lost": action.lost,
+        "lost": action.lost,  # text that describes its data loss
         "interruptible": action.interruptible,
-        # Filled in when each part is observed: its data loss preview, its current state and its undo call.
-        "airlock": {},
-        "baseline": {},
-        "compensation": {},
+        # These are filled in later, by part, when the provider's current state is read.
+        "airlock": {},  # data loss previews
+        "baseline": {},  # the state before the change
+        "compensation": {},  # the calls that undo the change
     }
 
 
@@ -323,9 +330,10 @@ def _require_connection(role: str, context: StepContext) -> Connection:
         )
     connection = binding.connection
     if connection.runner_id is None:
-        runner_requirement = registry.get_provider(connection.provider).get_runner_requirement()
-        if runner_requirement:
-            raise context.build_error(runner_requirement)
+        # Some providers work only through a runner. The message is empty for all others.
+        runner_required_message = registry.get_provider(connection.provider).get_runner_requirement()
+        if runner_required_message:
+            raise context.build_error(runner_required_message)
     return connection
 
 

@@ -30,8 +30,8 @@ def require_available_target(
 ) -> None:
     """Raise `InvalidInputError` if the host can no longer serve the rollback target, or one of its images is missing.
 
-    A roll-forward is exempt, because its target may still be built. A `reason` overrides a missing image: that is a
-    stored result, and the image may be cached on the host or have been pushed again.
+    A roll-forward is exempt, because its target may not be built yet. The requester can override a missing image by
+    giving a `reason`, because the image may be cached on the host, or have been pushed again since it was checked.
     """
     switches_traffic = any(step.get("serves_traffic") for step in steps)
     if kind != "rollback" or not switches_traffic:
@@ -81,12 +81,12 @@ def is_configuration_only(target: Deployment, previous: Deployment | None, kind:
 def list_target_warnings(
     environment: Environment, target: Deployment, previous: Deployment | None, kind: str, reason: str, *, by: Person
 ) -> list[Finding]:
-    """Return findings for approvers about the target and the live release."""
+    """Return notes for approvers about replacing `previous` with `target`. `reason` justifies the choice of target."""
     warnings = []
     is_rollback = kind == "rollback"
     changes_deployment = target != previous
     verdict = get_verdict(target) if changes_deployment else None
-    if verdict:
+    if verdict:  # the target was itself rolled back, or is known bad
         notice = _describe_verdict(target, verdict, by)
         warnings.append(f"{notice} Reason for selecting it: {reason}" if reason else notice)
     if is_configuration_only(target, previous, kind):
@@ -145,7 +145,8 @@ def _describe_target(environment: Environment, target: Deployment, previous: Dep
         level = "ok" if eligibility.is_known_good else "warning"
         text = f"Target {target.version}: {eligibility.reason}"
         findings.append({"level": level, "code": f"{TARGET_FINDING_PREFIX}{eligibility.status}", "text": text})
-    # The dry run of a past incident replaces a release that is no longer live, so today's age says nothing about it.
+    # `previous` is the release being replaced. It is not live in a dry run of a past incident, where the target's age
+    # today would be misleading.
     staleness = describe_staleness(target) if previous == environment.live else ""
     if staleness:
         text = f"{staleness} Check that it still works with the current data and dependencies."

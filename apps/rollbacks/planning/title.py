@@ -101,10 +101,10 @@ def _build_action_title(plan: PlanDocument, playbook_name: str, zone: tzinfo) ->
 
 
 def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
-    """Name a restore after its point in time, and any other data overwrite after its step."""
+    """Return a title for a plan that overwrites data, or None. It names the restore point, or else the step."""
     destructive_steps = [step for step in steps if overwrites_data(step)]
     for step in destructive_steps:
-        # "airlock" holds each part's data loss preview. Data is lost from the point in time that is restored.
+        # "airlock" is the stored key for data loss previews. A restore loses the data after its restore point.
         for preview in step.get("airlock", {}).values():
             if preview["lost_from"]:
                 restore_point = datetime.fromisoformat(preview["lost_from"])
@@ -169,6 +169,7 @@ def _build_deployment_title(service: str, steps: Steps, playbook_name: str) -> T
 
 
 def _build_flags_title(service: str, steps: Steps) -> Title | None:
+    """Return a title for the first step that turns feature flags on or off, or None. Its "parts" are the flags."""
     for step in steps:
         if step["action"] in FLAG_STATE_BY_ACTION and step["parts"]:
             flags = step["parts"]

@@ -25,7 +25,8 @@ class DrillSteps:
     def select(self, definition: Definition) -> StepSelection:
         """Return the playbook as a drill runs it, and the omitted steps.
 
-        Follow-up checks are dropped too, because the target is no longer live when they would run.
+        Follow-up checks (`verification`) are dropped too, because the target is no longer live when they would run.
+        So is the fallback playbook (`if_it_fails`).
         """
         steps = []
         omitted = []
@@ -38,8 +39,8 @@ class DrillSteps:
         return StepSelection(drill_definition, omitted)
 
     def has_lasting_effect(self, step: Step) -> bool:
-        """Return True if nothing reverts the step's change."""
-        is_toggle = step.turns_on or step.turns_off  # the playbook's own cleanup step reverts a toggle
+        """Return True if the step makes a change that would remain after a drill, because nothing can revert it."""
+        is_toggle = step.turns_on or step.turns_off  # such as a maintenance page, which a cleanup step turns off
         if not isinstance(step, ActionStep) or is_toggle:
             return False
         action = self.find_action(step)
@@ -60,8 +61,10 @@ class DrillSteps:
         return find_action(provider, step.action)
 
     def _get_omission_reason(self, step: Step) -> str:
+        """Return why an unattended drill skips the step, or "" if it does not."""
         if isinstance(step, ActionStep) and step.role in NOTIFICATION_ROLES:
             return "an unattended drill sends no notifications"
-        if step.on_failure == OnFailure.CONTINUE and self.has_lasting_effect(step):
+        is_optional = step.on_failure == OnFailure.CONTINUE
+        if is_optional and self.has_lasting_effect(step):
             return "an unattended drill could not undo it"
         return ""

@@ -76,34 +76,36 @@ MARKER_STYLES = {
 def build_chart(
     incident: Incident, suspect: Deployment | None = None, now: datetime | None = None, *, external: bool = False
 ) -> ChartData:
-    """Return an incident's chart data, with markers for the release and events. Four queries.
+    """Return the data for an incident's error rate chart, with markers for the release and events. Four queries.
 
     `suspect` is the release suspected of causing the incident. For `external` readers, it is not named and markers use
-    their external labels.
+    their external labels. `now` can move the end of the chart into the past.
     """
     current_time = timezone.now()
     now = min(now, current_time) if now else current_time
     until = min(now, incident.resolved_at) if incident.resolved_at else now
     go_live = get_go_live(suspect, incident.started_at) if suspect else None
-    live_at = go_live.at if go_live and go_live.is_known else None
-    first_event_at = min(live_at, incident.started_at) if live_at else incident.started_at
+    released_at = go_live.at if go_live and go_live.is_known else None
+    first_event_at = min(released_at, incident.started_at) if released_at else incident.started_at
     since = max(first_event_at - LEAD_IN, until - MAX_CHART_SPAN)
 
     environment = incident.environment
     threshold = environment.error_limit_percent
     points = get_error_rate_series(environment, since, until)
-    readings = get_chart_metrics(environment, live_at, now)
-    if live_at is None:  # without a release time, there is no baseline from before the release
-        readings = replace(readings, baseline_error_percent=None, baseline_max_latency_ms=None)
-    if readings.at and _ends_at(points, readings.at):
-        points[-1] = (readings.at, readings.error_percent)  # downsampling must not change the current value
+    metrics = get_chart_metrics(environment, released_at, now)
+    if released_at is None:  # without a release time, there is no baseline from before the release
+        metrics = replace(metrics, baseline_error_percent=None, baseline_max_latency_ms=None)
+    if metrics.at and _ends_at(points, metrics.at):
+        # The series is downsampled, but its last point must show the exact latest measurement.
+        points[-1] = (metrics.at, metrics.error_percent)
 
     markers = _build_markers(incident, external)
-    is_release_in_range = live_at is not None and live_at >= since
+    is_release_in_range = released_at is not None and released_at >= since
     if suspect and go_live and is_release_in_range:
+        # "rest" is the text that follows the version in the marker's label.
         labels = {"label": "Deployed"} if external else {"label": suspect.version, "rest": go_live.label}
-        markers.insert(0, {"at": live_at, "kind": "deployed", **labels})
-    return ChartData(points, markers, threshold, until, readings)
+        markers.insert(0, {"at": released_at, "kind": "deployed", **labels})
+    return ChartData(points, markers, threshold, until, metrics)
 
 
 def _ends_at(points: list[Point], time: datetime | None) -> bool:
@@ -114,7 +116,11 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
 
 
 def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
-    """Return chart markers for the latest marked events, oldest first."""
+    """Return chart markers for the incident's latest notable events, oldest first.
+
+    `external` readers see only the kinds that have an external label. For others, a style's `time_query` replaces the
+    event's own time, and hides the marker if it yields null.
+    """
     if external:
         styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
         time_overrides = []
@@ -122,7 +128,7 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
         styles = MARKER_STYLES
         time_overrides = [When(kind=kind, then=style.time_query) for kind, style in styles.items() if style.time_query]
 
-    # Of a coordinated rollback, only the member in the charted environment can explain a change in the curve.
+    # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
     other_members = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
     marked_events = Event.objects.for_incident(incident.pk).filter(kind__in=styles)
     other_member_ids = other_members.values_list(Cast("pk", TextField()))

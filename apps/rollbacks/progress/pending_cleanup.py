@@ -31,7 +31,10 @@ class ActiveToggle:
 
 
 def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> list[ActiveToggle]:
-    """Return the toggles that the run has turned on and not yet off. No queries if the attempts are prefetched."""
+    """Return the toggles, such as a maintenance page, that the run has turned on and a later step must turn off.
+
+    No queries if the attempts are prefetched.
+    """
     if not any("turns_on" in spec for spec in plan["steps"]):
         return []
     planned_steps = {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}
@@ -46,7 +49,7 @@ def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[
         first_cleanup = cleanup_steps[0]
         toggle = ActiveToggle(
             name=toggle_step.turns_on,
-            sure=step_row.state == StepState.SUCCEEDED,
+            sure=step_row.state == StepState.SUCCEEDED,  # otherwise it is only possibly on
             since=step_row.finished_at or step_row.applied_at or step_row.started_at,
             position=toggle_step.position,
             off_position=first_cleanup.position,
@@ -63,15 +66,18 @@ def annotate_cleanup(rows: Iterable[Mapping[str, Any]], active_toggles: Iterable
 
 
 def is_abandoned(rollback: Rollback, step: Step) -> bool:
-    """Return True if the run is ending without this step, and only undo or cleanup steps still run."""
+    """Return True if the run is ending without this step, and only undo or cleanup steps still run.
+
+    A cleanup step turns off something like a maintenance page, and runs however the rollback ends.
+    """
     cleanup_positions = [
         position for position, planned_step in load_planned_steps(rollback).items() if "turns_off" in planned_step.spec
     ]
     if step.position in cleanup_positions:
         return False
-    if rollback.compensating:
+    if rollback.compensating:  # the run is undoing its changes
         return True
-    if not cleanup_positions:
+    if not cleanup_positions:  # the remaining cases apply only to a run that stays open to clean up
         return False
     if rollback.cancel_requested:
         return True
@@ -88,7 +94,10 @@ def map_cleanup_steps(active_toggles: Iterable[ActiveToggle]) -> dict[int, str]:
 
 
 def get_required_cleanup(rollback: Rollback, step: Step) -> str:
-    """Return the toggle that this step may still have to turn off, or "" if it can be skipped. Three queries."""
+    """Return the name of the toggle, such as a maintenance page, that this cleanup step may still have to turn off.
+
+    Return "" if there is none, so the step can be skipped. Three queries.
+    """
     planned_steps = load_planned_steps(rollback)
     toggle_name = str(planned_steps[step.position].spec.get("turns_off", ""))
     if not toggle_name:
@@ -104,4 +113,4 @@ def _snapshot_steps(
 ) -> Sequence[StepSnapshot]:
     attempts = [attempt for step in steps for attempt in step.attempts.all()]
     attempts.sort(key=lambda attempt: attempt.number)
-    return build_snapshot(rollback, planned_steps, steps, attempts, {}).steps
+    return build_snapshot(rollback, planned_steps, steps, attempts, cached_steps={}).steps

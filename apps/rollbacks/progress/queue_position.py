@@ -21,13 +21,13 @@ class RunAhead:
 
 
 def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
-    """Return the run ahead of a rollback that has not started, or None. One query if there is none."""
+    """Return the run that a waiting rollback is queued behind, or None. One query if there is none."""
     if rollback.state not in {RollbackState.AWAITING_APPROVAL, RollbackState.QUEUED}:
         return None
     runs = list_runs_ahead(rollback)
     if not runs:
         return None
-    # A run that only monitors can be superseded, so report one that has to be waited for, if there is any.
+    # A run that is only monitoring its result need not be waited for, so prefer to report one that does block.
     blocking_runs = [run for run in runs if not is_only_monitoring(run)]
     run = blocking_runs[0] if blocking_runs else runs[0]
     ends_at = estimate_recovery_at(run, run.steps.all(), now, blocker="")

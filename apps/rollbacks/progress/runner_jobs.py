@@ -38,12 +38,13 @@ class StepJobs:
     @property
     def poll_seconds(self) -> int:
         """How often a page should check for changes, or 0 if none can come."""
-        if self.expects_job:
+        if self.expects_job:  # an attempt is about to queue one
             return POLL_SECONDS
         if self.latest is None or not self.latest.is_open:
             return 0
         if self.latest.job.runner.revoked_at:
             return 0
+        # A job is silent if its runner has stopped reporting.
         return SILENT_JOB_POLL_SECONDS if self.latest.is_silent else POLL_SECONDS
 
     @property
@@ -89,9 +90,10 @@ def load_step_jobs(plan: PlanDocument, steps: Iterable[Step]) -> dict[int, StepJ
     for job in jobs:
         position = position_by_attempt[job.attempt_id]
         summaries[position].append(JobSummary(job, now))
-    queued_ids = {job.attempt_id for job in jobs}
+    attempt_ids_with_job = {job.attempt_id for job in jobs}
     return {
-        step.position: StepJobs(step, summaries[step.position], _expects_job(step, queued_ids)) for step in runner_steps
+        step.position: StepJobs(step, summaries[step.position], expects_job=_expects_job(step, attempt_ids_with_job))
+        for step in runner_steps
     }
 
 

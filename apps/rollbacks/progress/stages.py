@@ -27,7 +27,7 @@ def list_stage_rows(rollback: Rollback) -> list[dict[str, object]]:
 
 
 def build_stage_row(stage: FollowUpStage) -> dict[str, object]:
-    """Return the stage's context for `rollbacks/_stages.html`."""
+    """Return the template context for a stage of post-rollback checks. `mark` is its icon and `word` its status."""
     return {
         "title": stage.title,
         "state": stage.state,

@@ -87,13 +87,13 @@ def format_with_versions(text: str, rollback: Rollback) -> str:
 
 
 def replace_references(text: str, environment: Environment) -> str:
-    """Replace references to the environment's recent deployments with their versions."""
+    """Replace the provider's IDs for the environment's recent deployments, such as "dpl_8fK2x", with their versions."""
     # Cache the versions on the instance, since this runs for every message on a page.
     if "_versions" not in environment.__dict__:
         newest_first = environment.deployments.order_by("-deployed_at").values_list("reference", "version")
         environment.__dict__["_versions"] = list(newest_first[:MAX_VERSION_LOOKUPS])
     for reference, version in environment.__dict__["_versions"]:
-        if len(reference) >= MIN_REFERENCE_LENGTH:
+        if len(reference) >= MIN_REFERENCE_LENGTH:  # a shorter one could match ordinary text
             text = text.replace(reference, version)
     return text
 
@@ -116,12 +116,12 @@ def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, object]] 
 
 
 def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
-    """Return the step's `mark` and, if the stored state would mislead, the `word` to show instead of its label."""
+    """Return the step's status icon (`mark`), and a replacement label (`word`) if its stored state would mislead."""
     if step.state == StepState.PENDING and rollback.state in FINAL_STATES:
         return {"mark": step.state, "word": "Not finished" if has_run(step) else "Not run"}
-    if is_marked_done(step):
+    if is_marked_done(step):  # by an operator, so the portal has not verified it
         return {"mark": "unknown", "word": "Marked done"}
-    # "unknown" is also the stored state of a step that waits for an operator although its outcome is known.
+    # An action that stops for an operator is stored as UNKNOWN even if its effect is known. Show that as a failure.
     is_stopped_action = step.state == StepState.UNKNOWN and step.kind == "action"
     if is_stopped_action and get_step_change(step, spec).effect != Effect.UNKNOWN:
         return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
@@ -156,7 +156,10 @@ def _has_progress_lines(step: Step) -> bool:
 
 
 def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, object]:
-    """Return a step's state and, while it is in progress, its timeout and whether it can be interrupted."""
+    """Return a step row's basic template fields and, while the step is in progress, its timeout.
+
+    `runs_on` is the notice that the step keeps running if the rollback is cancelled, or "".
+    """
     row: dict[str, object] = {
         "position": step.position,
         "title": step.name,
@@ -188,9 +191,9 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "used": elapsed_seconds,
         "usual": step.typical_seconds,
         "limit": step.timeout_seconds,
-        "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,
+        "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,  # for a running timer
         "open": is_expanded,
-        "lamps": build_indicators(step, rollback),
+        "lamps": build_indicators(step, rollback),  # progress indicators: requested, accepted, serving
         "proofs": result_lines,
         "counts": counts,
         "log": log,
@@ -221,7 +224,7 @@ def _build_job_fields(step: Step, jobs: StepJobs | None) -> dict[str, object]:
 def _build_approval_fields(
     rollback: Rollback, step: Step, spec: StepSpec, role_labels: Mapping[str, str]
 ) -> dict[str, str]:
-    """Describe the approval status of a step that has not started."""
+    """Return the summary (`line`) and status label (`word`) of a pending step that has its own approval, or {}."""
     if step.state != StepState.PENDING or rollback.state in FINAL_STATES:
         return {}
     approvers = format_step_approvers(spec, role_labels)
@@ -242,7 +245,7 @@ def _build_approval_fields(
 
 
 def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
-    """Return the one-line summary under a step's name: executor, parts, attempts and message."""
+    """Return the one-line summary under a step's name: who runs it, its resources ("parts"), attempts and message."""
     segments = [get_executor_name(spec)]
     named_parts = [part for part in spec.get("parts", []) if part]
     if named_parts:
@@ -256,7 +259,7 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     if step.state == StepState.PENDING:
         segments.append(format_with_versions(describe_step(spec), rollback))
     elif step.state == StepState.RUNNING and step.kind == "human":
-        segments.append(spec.get("expect", ""))
+        segments.append(spec.get("expect", ""))  # the result that the operator should see
     elif step.message and step.state not in STEP_IN_PROGRESS_STATES:
         segments.append(format_with_versions(step.message, rollback))
     return " · ".join(filter(None, segments))
@@ -270,9 +273,10 @@ def _get_latest_attempt(step: Step) -> Attempt | None:
 def _format_attempts(step: Step) -> str:
     """Describe the latest attempt if it was a retry or the step is still in progress."""
     latest = _get_latest_attempt(step)
-    if latest is None or step.cause:  # the step's message then describes the attempts
+    if latest is None or step.cause:  # after a provider error (`cause`), the step's message describes the attempts
         return ""
     if latest.number > 1:
+        # Attempts are numbered separately for each resource (`part`), and for applying and undoing.
         apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
         attempts_by_number = {attempt.number: attempt for attempt in apply_attempts if attempt.part == latest.part}
         first_attempt = attempts_by_number[1]
@@ -283,6 +287,7 @@ def _format_attempts(step: Step) -> str:
 
 
 def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, object]:
+    """Return the progress indicator labelled `name` for an action's phase `key`: requested, accepted or serving."""
     indicator = step.indicators.get(key) or Indicator(state="waiting", text="", at="")
     state = INDICATOR_STATES.get(indicator["state"], "not_yet")
     if indicator["state"] != "done":
@@ -293,8 +298,8 @@ def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dic
 
 
 def _format_done_indicator(step: Step, key: str) -> str:
-    """Return the caption of a completed indicator. `key` is "requested", "accepted" or "serving"."""
-    verified, total = count_verified(step)
+    """Return the caption, shown before its time, of a completed phase: "requested", "accepted" or "serving"."""
+    verified, total = count_verified(step)  # locations, such as domains, at which the change is checked
     are_several_all_verified = total > 1 and verified == total
     serving_text = f"all {total} verified," if are_several_all_verified else "verified"
     provider = registry.get_provider(step.provider).name
@@ -303,8 +308,8 @@ def _format_done_indicator(step: Step, key: str) -> str:
 
 
 def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: str) -> str:
-    """Explain briefly why an indicator is not done. The row shows the full message."""
-    verified, total = count_verified(step)
+    """Return the caption of an unfinished phase, `key`: "requested", "accepted" or "serving". `text` is its detail."""
+    verified, total = count_verified(step)  # locations, such as domains, at which the change is checked
     if key == "serving" and total > 1:
         return f"{verified} of {total} verified"
     if text:
@@ -313,7 +318,10 @@ def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: st
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:
-    """Split the location from a reading: `share.example → v2.30.4`, or a URL followed by a description."""
+    """Split a verification result, such as `share.example → v2.30.4` or `<URL> <description>`, for display.
+
+    `mark` is its status, and is "done" once verified. Text in any other form is returned whole, as the "fact".
+    """
     location, arrow, description = text.partition(" → ")
     if arrow:
         description = f"serving {description}" if mark == "done" else f"still {description}"
@@ -323,7 +331,7 @@ def _parse_reading(mark: str, text: str) -> dict[str, str]:
 
 
 def _build_timeout_fields(step: Step) -> dict[str, object]:
-    """Describe when a step in progress times out, and what happens then."""
+    """Return when a step in progress times out, and the clause that the template shows after that time."""
     since = step.applied_at or step.started_at
     if since is None or not step.timeout_seconds:
         return {}
@@ -334,18 +342,20 @@ def _build_timeout_fields(step: Step) -> dict[str, object]:
 
 
 def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
-    """Describe the time limit of a long-running call in flight, and how cancelling affects it."""
+    """Return the step row's template fields for an in-flight provider call that has its own timeout, or {}."""
     in_flight = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
-    if in_flight is None or not spec.get("call_seconds"):
+    timeout_seconds = spec.get("call_seconds")
+    if in_flight is None or not timeout_seconds:
         return {}
     fields: dict[str, object] = {
-        "since": in_flight.intended_at,
-        "most": spec["call_seconds"],
-        "limit": spec["call_seconds"],
-        "gives_up": "and is then aborted. An operator must review the step before any retry.",
+        "since": in_flight.intended_at,  # the start of the attempt
+        "most": timeout_seconds,  # shown as text
+        "limit": timeout_seconds,  # scales the progress bar
+        "gives_up": "and is then aborted. An operator must review the step before any retry.",  # follows the deadline
         "gives_up_at": in_flight.send_before,
     }
     if cancel_effect := PlannedStep(spec).action.when_cancelled:
+        # With `ends`, the template presents `runs_on` as how the call is stopped, not as a notice that it cannot be.
         fields["runs_on"] = cancel_effect
         fields["ends"] = True
     return fields
@@ -360,6 +370,7 @@ def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
         access = planned_step.get_read_access(rollback)
     except (ObjectDoesNotExist, DecryptionError, EncryptionKeysError):
         return {}  # the run already reports the connection problem
+    # A step can change several resources ("parts"), such as feature flags. Link to the first.
     first_part = planned_step.parts[0] if planned_step.parts else ""
     url = planned_step.provider.link(access, planned_step.build_call(first_part))
     return {"url": url, "link": f"Open in {planned_step.provider.name}"} if url.startswith("https://") else {}

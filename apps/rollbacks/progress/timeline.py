@@ -128,22 +128,25 @@ def _build_context_filter(rollback: Rollback) -> Q:
     """Return a filter that excludes events about other environments and their deployments."""
     deployments = Deployment.objects.filter(environment=rollback.environment_id)
     deployment_ids = deployments.values_list(Cast("pk", TextField()))
+    # Older events may refer to duplicates that have since been merged into these deployments.
     merged_ids = deployments.values_list(Cast(Func("merged_ids", function="unnest"), TextField()))
     is_own_deployment = Q(subject_id__in=deployment_ids) | Q(subject_id__in=merged_ids)
     no_other_deployment = ~Q(subject_kind="deployment") | is_own_deployment
     no_other_environment = ~Q(subject_kind="environment") | Q(subject_id=str(rollback.environment_id))
     condition = no_other_environment & no_other_deployment
 
-    # Access to the run implies access to the incident's title and notes only in the incident's primary environment.
+    # A viewer of a run in one of the incident's additional environments may not have access to the incident itself, so
+    # hide the events that reveal its title and notes.
     if rollback.environment_id != rollback.incident.environment_id:
         condition &= ~Q(kind__in=(DECLARED.name, NOTE_ADDED.name))
     return condition
 
 
 def _drop_outdated(latest_events: Iterable[Event]) -> Iterable[Event]:
-    """Yield the events, which are latest first, without outdated interim ones.
+    """Yield the events, which are latest first, without outdated progress reports.
 
-    An interim event is outdated if a later one repeats it, or if its step has since ended or stopped.
+    A progress report (`INTERIM_KINDS`) is an attempt's result or an observation of a step. It is outdated if a later
+    one repeats it, or if its step has since ended or stopped.
     """
     concluded_positions = set()
     newer_messages = set()
