@@ -34,6 +34,7 @@ class ClockMonitor:
         """Reschedule work if the clock has jumped backwards. Idempotent and safe to run concurrently."""
         last_heartbeat_at = Worker.objects.aggregate(at=Max("heartbeat_at"))["at"]
         now = database_now()
+        # A time that was recorded earlier can be ahead of `now` only if the clock has moved backwards.
         observed_times = [moment for moment in (now, last_heartbeat_at, self.last_seen_at) if moment is not None]
         backward_jump = max(observed_times) - now
         if backward_jump > JUMP_THRESHOLD:
@@ -48,7 +49,7 @@ class ClockMonitor:
 
 
 def reschedule_after_jump(now: datetime) -> None:
-    """Make future-dated polls due now and delete measurements whose age is no longer known."""
+    """After the clock jumps backwards, make future-dated work due now and delete future-dated measurements."""
     cutoff = now + JUMP_THRESHOLD
     Rollback.objects.active().filter(wake_at__gt=cutoff).update(wake_at=now)
     Notification.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
@@ -61,4 +62,5 @@ def reschedule_after_jump(now: datetime) -> None:
     ProbeRound.objects.filter(at__gt=cutoff).delete()
     Probe.objects.filter(next_at__gt=cutoff).update(next_at=now)
     RowCount.objects.filter(counted_at__gt=cutoff).delete()
-    Worker.objects.filter(heartbeat_at__gt=cutoff).delete()  # last, so other workers still detect the jump until here
+    # Workers detect the jump from these heartbeats, so delete them only once everything else is rescheduled.
+    Worker.objects.filter(heartbeat_at__gt=cutoff).delete()

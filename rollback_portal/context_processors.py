@@ -32,9 +32,9 @@ class PendingItem:
 
 
 def page_shell(request: Request) -> dict[str, object]:
-    """Return the shell's context. Anonymous requests get no navigation and run no query.
+    """Return the context for the layout that surrounds every page. Anonymous requests get no navigation or queries.
 
-    Pending items are loaded lazily, because fragments do not render the shell.
+    Pending items are loaded lazily, because page fragments do not render the layout.
     """
     person = getattr(request, "person", None)
     base_context = {

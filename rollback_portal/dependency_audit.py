@@ -153,6 +153,7 @@ def _describe_advisory(package: Package, advisory_id: str) -> str:
 
 
 def _iter_fixed_versions(advisory: dict[str, Any], package_name: str) -> Iterator[str]:
+    """Yield the versions of the package that fix the vulnerability, from an advisory in OSV format."""
     for affected in advisory.get("affected") or []:
         affected_package = affected.get("package", {})
         affected_name = str(affected_package.get("name", ""))

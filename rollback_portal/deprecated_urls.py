@@ -273,8 +273,8 @@ class DeprecatedUrlMiddleware(MiddlewareMixin):
     def process_request(self, request: Any) -> None:
         """Rewrite a deprecated path to the standard one.
 
-        Also set `request.released_path` to the endpoint's path before it was renamed. Idempotency keys are matched on
-        that path, so a retry is recognised on either path and across an upgrade.
+        For a renamed endpoint, also set `request.released_path` to its original path. Idempotency keys are stored
+        under that path, so a retry is recognised whether it uses the old path or the new one.
         """
         script_name = request.path.removesuffix(request.path_info)
         if standard_path := TO_STANDARD.rewrite(without_base_path(request.path_info)):

@@ -13,7 +13,7 @@ ROOT = BUNDLED_ROOT if INSTALLED else PACKAGE.parent
 
 
 def format_command(command: str) -> str:
-    """Return the command line that a user types for `demo`, `up` or `portal` with its arguments."""
+    """Adapt a command to this installation: "portal watch" becomes "bin/portal watch" or "rollback-portal watch"."""
     script, *arguments = command.split()
     if (ROOT / "bin" / script).exists():  # running from a checkout
         return f"bin/{command}"

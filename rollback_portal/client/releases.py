@@ -83,7 +83,7 @@ def _list_notes(verdict: GateVerdict) -> list[str]:
 def _get_ci_commit(version: str) -> str | None:
     """Return the commit of the running CI job if `version` is the name of its branch or tag.
 
-    Older pipeline definitions do not pass --commit. They download this client on every run, so it fills the gap.
+    This is the default for --commit, which older pipeline definitions do not pass.
     """
     for ref_variable, commit_variable in CI_VARIABLES:
         if os.environ.get(ref_variable) == version:

@@ -189,7 +189,7 @@ def _requires_acceptance(subject: VoteSubject) -> bool:
 
 
 def _load_review(portal: PortalClient, reference: str | None) -> Review:
-    """Load the named rollback, or else a pending request that the user chooses."""
+    """Load the details to show before a vote, for the named rollback or a pending request that the user chooses."""
     if reference is None:
         approval_request = _choose_request(portal)
         reference = _find_rollback_id(portal, approval_request)
@@ -200,7 +200,7 @@ def _load_review(portal: PortalClient, reference: str | None) -> Review:
     rollback = lookup.resolve_rollback(portal, reference)
     if groups.is_group(rollback):
         return _load_group_review(portal, rollback)
-    if membership := rollback.get("group"):  # a member is only approved with its group
+    if membership := rollback.get("group"):  # part of a coordinated rollback, which is approved as a whole
         group = portal.get(f"/rollback-groups/{membership['id']}")
         return _load_group_review(portal, group)
     plan_lines = [f"  {line}" for line in iter_plan_lines(rollback)]
@@ -279,7 +279,10 @@ def _post_with_acceptance(portal: PortalClient, path: str, body: Mapping[str, ob
 
 
 def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[str, object]:
-    """Prompt for the `accepts` and `confirm` fields. Raises UsageError if there is no terminal."""
+    """Ask the user to accept the consequences that the portal listed, and return the fields for a second request.
+
+    Without a terminal, raise UsageError with the options that would accept them.
+    """
     problem = rejection.problem
     statements = problem.get("required", [])  # the data loss and risks to accept
     service_name = problem.get("confirm", "")  # empty unless the user must type it

@@ -64,7 +64,7 @@ def verify(portal: PortalClient, args: Namespace) -> VerificationResult:
 
 def get_exit_code(deployment: VerificationResult) -> int:
     """Return the exit code for the verification state. A state that this client does not know is never a pass."""
-    if _find_override(deployment):
+    if _find_override(deployment):  # it passed, but was later found to be bad
         return EXIT_VERIFICATION_FAILED
     return EXIT_CODE_BY_STATE.get(deployment["verification"]["state"], EXIT_INCONCLUSIVE)
 

@@ -32,7 +32,7 @@ Line = str | Diagnostic
 
 
 def check(portal: PortalClient, args: Namespace) -> Report:
-    """Validate and lint the files as a set. Conflicts do not count, because the files themselves are valid."""
+    """Validate and lint the playbook files together. A conflict with the portal's version does not fail the check."""
     file_set = load_file_set(portal, args.paths)
     entries = _compare(portal, file_set)
     diagnostics = [diagnostic for entry in entries for diagnostic in _iter_findings(entry)]
@@ -68,7 +68,7 @@ def diff(portal: PortalClient, args: Namespace) -> Report:
     elif "conflict" in statuses:
         exit_code = EXIT_CONFLICT
     elif "created" in statuses or "updated" in statuses:
-        exit_code = EXIT_NEGATIVE
+        exit_code = EXIT_NEGATIVE  # as with diff(1), differences give a non-zero exit code
     else:
         exit_code = EXIT_OK
     summary = summarise(PLANNED_ACTIONS.get(status, status) for status in statuses)
@@ -76,13 +76,14 @@ def diff(portal: PortalClient, args: Namespace) -> Report:
 
 
 def push(portal: PortalClient, args: Namespace) -> Report:
-    """Save the changed files as drafts, all or nothing. If another push got in between, start again."""
+    """Save the changed files as drafts, all or nothing. Retry if a concurrent push causes a conflict."""
     options = _read_options(args)
     attempts_left = MAX_PUSH_ATTEMPTS
     while True:
         attempts_left -= 1
         file_set = load_file_set(portal, args.paths)
         if any(file.error for file in file_set.files.values()):
+            # Push nothing, but have the portal check the readable files, so that all errors are reported at once.
             problem = {"status": 422, "code": "invalid_files", "detail": "Some files have errors. Nothing was changed."}
             entries = _compare(portal, file_set)
             return _report_rejection(file_set, problem, entries)
@@ -91,7 +92,7 @@ def push(portal: PortalClient, args: Namespace) -> Report:
         except RejectedError as rejection:
             if "files" not in rejection.problem:
                 raise
-            entries = file_set.complete(rejection.problem["files"])
+            entries = file_set.complete(rejection.problem["files"])  # adds each file's local path
             if attempts_left > 0 and any(_lost_race(entry) for entry in entries):
                 continue
             return _report_rejection(file_set, rejection.problem, entries)
@@ -109,7 +110,7 @@ def _read_options(args: Namespace) -> dict[str, object]:
     if has_publish_options and not args.publish:
         raise UsageError("--message, --reason and --publish-draft apply only with --publish. Nothing was changed.")
 
-    # A reason is either CODE=TEXT, for one kind of warning, or plain text, for all of them.
+    # A --reason justifies publishing despite lint warnings: CODE=TEXT for one kind of warning, or plain text for all.
     general_reasons = []
     reasons_by_code = {}
     for reason in dict.fromkeys(args.reason):  # in order, without duplicates
@@ -132,7 +133,10 @@ def _read_options(args: Namespace) -> dict[str, object]:
 
 
 def _compare(portal: PortalClient, file_set: FileSet) -> list[FileEntry]:
-    """Ask the portal how the readable files differ from its playbooks, and return an entry for every file."""
+    """Ask the portal how the local files differ from its playbooks, and return an entry for every file.
+
+    Unreadable files are not sent. `file_set.complete` adds an error entry for each of them.
+    """
     request = file_set.build_request()
     if not request["files"]:
         return file_set.complete([])
@@ -150,15 +154,19 @@ def _report_push(file_set: FileSet, entries: Sequence[FileEntry], *, publish: bo
         if has_update or is_left_as_draft:
             lines.append(f"{entry['file']}: {entry['status']}: {_describe_revision(file_set, entry)}")
         if publish and not entry["review"]:
+            # --publish skips a draft that someone saved outside this file, so say if there is one.
             lines += _describe_external_draft(entry)
-        if conflict := entry["conflict"]:
+        if conflict := entry["conflict"]:  # the push succeeded, so --force overrode the conflict
             lines.append(f"  Forced: {conflict['message']} That revision stays in the history.")
     summary = summarise(entry["status"] for entry in entries)
     return _build_report(file_set, {"files": entries}, lines, summary, EXIT_OK)
 
 
 def _record_pushed_version(file_set: FileSet, entry: FileEntry) -> None:
-    """Update the state of a previously pulled file outside Git, where nothing else can detect a stale copy."""
+    """Record the pushed version in the state file, so that a later push can detect an outdated local copy.
+
+    This applies only to files that were pulled. In a Git checkout, the commit serves this purpose instead.
+    """
     file = file_set.files[entry["path"]]
     is_in_git = bool(file_set.checkout.commit)
     if is_in_git or not state.read_state(file.path):
@@ -175,7 +183,7 @@ def _record_pushed_version(file_set: FileSet, entry: FileEntry) -> None:
 
 
 def _iter_publication_changes(entry: FileEntry) -> Iterator[str]:
-    """Yield the changes that publishing the portal's draft would make, which can go beyond those of this push."""
+    """Yield what publishing would change if the portal already has a draft, whose edits would be published too."""
     if entry.get("state") != "draft" or entry["conflict"]:
         return
     if changes := entry.get("publication_changes"):
@@ -185,6 +193,7 @@ def _iter_publication_changes(entry: FileEntry) -> Iterator[str]:
 
 
 def _describe_external_draft(entry: FileEntry) -> Iterator[str]:
+    """Yield a notice if the portal has a draft of the playbook that did not come from this file."""
     if draft := entry.get("external_draft"):
         yield (
             f"  --publish skips this draft, which {draft['saved_by']} saved outside this file. Publish it "
@@ -193,6 +202,7 @@ def _describe_external_draft(entry: FileEntry) -> Iterator[str]:
 
 
 def _describe_revision(file_set: FileSet, entry: FileEntry) -> str:
+    """Describe the publication status of a pushed file's revision, with a link to it."""
     review = entry["review"]
     revision = f"revision {entry['revision']}"
     url = entry["html_url"]
@@ -201,7 +211,7 @@ def _describe_revision(file_set: FileSet, entry: FileEntry) -> str:
     remote = file_set.remotes.get(entry["slug"] or "")
     if remote and remote["retired_at"]:
         return f"the playbook is retired: {url}"
-    if review:
+    if review:  # a review that is no longer pending
         return f"{revision} is not published, because a reviewer requested changes: {url}"
     if entry["state"] == "draft":
         return f"{revision} is a draft: {url}"
@@ -223,6 +233,7 @@ def _report_rejection(file_set: FileSet, problem: Mapping[str, object], entries:
 def _build_report(
     file_set: FileSet, document: dict[str, object], lines: Sequence[Line], summary: str, exit_code: int
 ) -> Report:
+    """Build the report, adding notes on skipped files and on pushed playbooks whose file no longer exists."""
     missing = file_set.list_missing()
     notes = [f"{path}: skipped: not a playbook" for path in file_set.skipped]
     for entry in missing:
@@ -238,11 +249,12 @@ def _is_invalid(entry: FileEntry) -> bool:
 
 
 def _iter_findings(entry: FileEntry) -> Iterator[Diagnostic]:
+    """Yield a diagnostic for each of the file's validation errors and lint warnings."""
     for finding in entry["findings"]:
         description = finding["message"]
         if finding["code"] == "invalid_playbook" and finding["path"]:
             description = f"{finding['path']}: {description}"  # the path of the invalid field
-        if finding["justified"]:
+        if finding["justified"]:  # someone has already published a revision with a reason for this warning
             severity = "notice"
             advice = "An earlier revision has a reason for this."
         else:

@@ -34,7 +34,7 @@ def read_state(path: Path) -> FileState | None:
 
 
 def write_state(path: Path, state: FileState) -> bool:
-    """Store the state of a playbook file, unless it already has that version. Return True if it was stored."""
+    """Record which portal version a playbook file matches. Return False if that version is already recorded."""
     state_path = path.with_name(STATE_FILE_NAME)
     states = _read_states(state_path)
     if path.name in states and states[path.name].version == state.version:
