@@ -76,7 +76,7 @@ class PortalClient:
         except RejectedError as rejection:
             if rejection.problem.get("status") != MOVED_STATUS:
                 raise
-            # The portal names a path of its own API, so the token still goes only to the configured URL.
+            # Treat the location as a path under the configured URL, so that the token is never sent to another host.
             new_path = str(rejection.problem["location"]).removeprefix("/api/v1")
             return self._request_json("GET", new_path)
 
@@ -121,9 +121,10 @@ class PortalClient:
             except RejectedError as rejection:
                 if rejection.code != "in_flight":
                     raise
-                may_have_arrived = True
+                may_have_arrived = True  # the portal is still processing an earlier attempt
             time.sleep(delay)
 
+        # The last attempt, whose failure is reported.
         try:
             return self._request_json("POST", path, payload, idempotency_key)
         except UnavailableError as error:
@@ -193,9 +194,13 @@ class PortalClient:
         return response
 
     def _convert_http_error(self, error: urllib.error.HTTPError) -> ClientError:
-        """Map an HTTP error status to UsageError (3xx), RejectedError (4xx) or UnavailableError (anything else)."""
-        is_problem = error.headers.get_content_type() == "application/problem+json"
-        if 300 <= error.code < 400 and not is_problem:
+        """Convert an HTTP error to a client exception.
+
+        A plain redirect is a UsageError. The portal's own JSON error (a problem document) is a RejectedError if its
+        status is below 500. Anything else is an UnavailableError.
+        """
+        is_problem_document = error.headers.get_content_type() == "application/problem+json"
+        if 300 <= error.code < 400 and not is_problem_document:
             return UsageError(
                 f"{self.url} redirects to {error.headers.get('Location')}. Set PORTAL_URL to the redirect target."
             )

@@ -154,7 +154,7 @@ def merge(portal: PortalClient, args: Namespace) -> Incident | MergePreview:
 
 def format_merge(result: Incident | MergePreview) -> str:
     """Format the surviving incident, or the preview of a dry run."""
-    if "survivor" in result:
+    if "survivor" in result:  # only a preview has this key
         return f"{_format_preview(result)}\nNothing was changed."
     return f"Merged into {sanitise(lookup.format_incident(result))}\n{result['html_url']}"
 
@@ -170,7 +170,7 @@ def _format_preview(preview: MergePreview) -> str:
 
 
 def _get_for_write(portal: PortalClient, reference: str | None) -> Incident:
-    """Return the named incident. A merged one is rejected, so that a command never changes its survivor by mistake."""
+    """Return the named incident. Reject a merged one, rather than change the incident that it was merged into."""
     incident = lookup.resolve_incident(portal, reference)
     # The lookup follows merges, so it returns a different incident if the named one was merged.
     identifiers = (incident["reference"].casefold(), incident["id"])
@@ -181,7 +181,7 @@ def _get_for_write(portal: PortalClient, reference: str | None) -> Incident:
 
 
 def affect(portal: PortalClient, args: Namespace) -> Incident:
-    """Apply the requested change to the incident's environments, if any, and return the incident."""
+    """Add, remove or mark as recovered an affected environment, or change the primary one. Return the incident."""
     incident = lookup.resolve_incident(portal, args.incident)
     path = f"/incidents/{incident['id']}"
     if args.add:

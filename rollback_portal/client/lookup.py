@@ -67,7 +67,7 @@ def resolve_incident(portal: PortalClient, reference: str | None) -> Incident:
             format_incident,
             "Specify an incident, such as INC-12.",
         )
-    if INCIDENT_REFERENCE_RE.fullmatch(reference):
+    if INCIDENT_REFERENCE_RE.fullmatch(reference):  # try a search first, before paging through all incidents
         matches: list[Incident] = portal.get("/incidents", q=reference)["items"]
         if matches:
             return matches[0]
@@ -76,7 +76,7 @@ def resolve_incident(portal: PortalClient, reference: str | None) -> Incident:
 
 
 def resolve_rollback(portal: PortalClient, reference: str) -> Rollback | RollbackGroup:
-    """Return the run with this reference or id, including its steps, or the coordinated rollback that CR-7 names."""
+    """Return the full rollback for an ID or a reference such as RB-7, or the rollback group for one such as CR-7."""
     path = "/rollback-groups" if reference.upper().startswith("CR-") else "/rollbacks"
     summary = _get_by_reference(portal, path, reference)
     rollback: Rollback | RollbackGroup = portal.get(f"{path}/{summary['id']}")

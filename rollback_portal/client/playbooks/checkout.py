@@ -44,14 +44,17 @@ class Checkout:
     def has_uncommitted_changes(self, file: LocalFile) -> bool:
         if not self.has_git:
             return False
-        target = Path(os.path.realpath(file.path))  # Git stores a symbolic link as the path of its target
-        if not target.is_relative_to(self.root):
+        target = Path(os.path.realpath(file.path))  # follow symlinks, since Git stores only their target's path
+        if not target.is_relative_to(self.root):  # outside the repository, so it cannot have been committed
             return True
         committed_text = self._read_committed("HEAD", self.get_path(target))
         return committed_text is None or not is_same_text(committed_text, file.text)
 
     def contains_push(self, source: Source) -> bool | None:
-        """Return whether the history includes a playbook's last push, or None if that is unknown."""
+        """Return whether HEAD's Git history includes the playbook text last pushed to the portal, or None if unknown.
+
+        `source` records the commit, path and text of that push.
+        """
         pushed_commit = source["commit"] or ""
         has_history = self.has_git and self.commit
         if not has_history or not COMMIT_RE.fullmatch(pushed_commit):
@@ -59,11 +62,11 @@ class Checkout:
         if self._is_ancestor(pushed_commit, of="HEAD"):
             return True
 
-        # A missing push proves nothing if the history is truncated or the pushed text was never committed.
+        # The commit's absence proves nothing if the clone is shallow or the pushed text was never committed.
         has_full_history = _query_git(self.root, "rev-parse", "--is-shallow-repository") == "false"
         if not has_full_history or source["has_uncommitted_changes"]:
             return None
-        if self._is_ancestor("HEAD", of=pushed_commit):
+        if self._is_ancestor("HEAD", of=pushed_commit):  # the checkout is behind
             return False
 
         # A squash or rebase keeps the pushed text under another commit.
@@ -169,9 +172,9 @@ def _detect_ci_checkout(folder: Path) -> Checkout | None:
         return None
     root = Path(workspace or ".").resolve()
     if not folder.is_relative_to(root):
-        if workspace:
+        if workspace:  # the files are outside the CI job's checkout
             return None
-        root = folder  # no workspace is set, and the working directory does not contain the files
+        root = folder  # the working directory was only a guess at the root
     if not COMMIT_RE.fullmatch(commit):
         commit = ""
     return Checkout(root, to_web_url(url), commit, _clean_time(committed_at))

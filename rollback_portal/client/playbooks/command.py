@@ -46,6 +46,7 @@ def add_arguments(parser: ArgumentParser) -> None:
             epilog=EXIT_CODES_HELP,
             formatter_class=RawDescriptionHelpFormatter,
         )
+        # SUPPRESS keeps this default from overriding a --json given before the subcommand.
         parsers[name].add_argument("--json", action="store_true", default=SUPPRESS, help="print the result as JSON")
     for name in ("check", "diff", "push"):
         parsers[name].add_argument(

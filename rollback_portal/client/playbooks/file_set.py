@@ -41,7 +41,10 @@ class FileSet:
         return {"files": entries, **origin}
 
     def complete(self, response_entries: Sequence[FileEntry]) -> list[FileEntry]:
-        """Return the portal's entries and one for each unreadable file, in order, each with its local `file`."""
+        """Return the portal's result for each file in local order, adding its local path as `file`.
+
+        Unreadable files were never sent, so they get a locally built "invalid" result.
+        """
         entries_by_path = {entry["path"]: entry for entry in response_entries}
         entries: list[FileEntry] = []
         for path, file in self.files.items():
@@ -65,20 +68,20 @@ class FileSet:
 
     def list_missing(self) -> list[dict[str, str]]:
         """Return the playbooks that were pushed from these folders and no longer have a file."""
-        if not (self.checkout.repository or self.checkout.commit):
+        if not (self.checkout.repository or self.checkout.commit):  # not a Git checkout
             return []
         local_slugs = {file.slug for file in self.files.values()}
         # A file whose slug cannot be read may still be the playbook that was pushed from its path.
         unidentified_paths = {path for path, file in self.files.items() if not file.slug}
         missing = []
         for slug, remote in self.remotes.items():
-            source = remote["source"]
-            if source is None:  # not linked to a file
+            last_push = remote["source"]
+            if last_push is None:
                 continue
             if remote["retired_at"] or slug in local_slugs:
                 continue
-            if source["path"] not in unidentified_paths and self._is_in_folders(source):
-                missing.append({"slug": slug, "path": source["path"]})
+            if last_push["path"] not in unidentified_paths and self._is_in_folders(last_push):
+                missing.append({"slug": slug, "path": last_push["path"]})
         return missing
 
     def _is_in_folders(self, source: Source) -> bool:
@@ -96,14 +99,16 @@ class FileSet:
         if file.slug is None:
             return entry
 
+        # These defaults mean "unknown". `base_version` is the portal version that the file was edited from, and
+        # `contains_last_push` is whether the Git history includes the text that was last pushed to the portal.
         entry.update(base_version=None, last_push_hash="", contains_last_push=None)
         remote = self.remotes.get(file.slug)
-        if remote is None:
+        if remote is None:  # the playbook is new
             return entry
         entry["base_version"] = _find_base_version(file, remote)
         if last_push := remote["source"]:
             entry["last_push_hash"] = last_push["text_hash"]
-            if not is_same_text(remote["content"], file.text):
+            if not is_same_text(remote["content"], file.text):  # identical text cannot conflict
                 entry["contains_last_push"] = self.checkout.contains_push(last_push)
         return entry
 
@@ -140,11 +145,15 @@ def get_organisation(remotes: Mapping[str, RemoteFile]) -> str:
 
 
 def _find_base_version(file: LocalFile, remote: RemoteFile) -> str | None:
-    """Return the portal version that the local file is based on, or None if that is unknown."""
+    """Return the portal version that the local file is based on, or None if that is unknown.
+
+    This is normally the version recorded by the last pull. If the playbook was edited in the portal after its last
+    push, the file's text is checked first for evidence of those edits.
+    """
     last_push = remote["source"]
     if last_push and last_push["edited_in_portal"]:
         if is_same_text(file.text, last_push["content"]):
-            return None  # the file has none of the portal's edits, even if the state file says that they were pulled
+            return None  # unchanged since the push, so it lacks the portal's edits whatever the last pull recorded
         # If merging the portal's edits changes nothing, the file already includes them.
         merged = merge(last_push["content"], file.text, remote["content"])
         if not merged.has_conflicts and is_same_text(merged.text, file.text):

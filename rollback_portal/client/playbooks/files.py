@@ -136,18 +136,21 @@ def _read_file(path: Path) -> LocalFile:
     lines = text.split("\n")
     if len(data) > MAX_READ_BYTES or len(text.encode()) > MAX_PLAYBOOK_BYTES:
         error = FileError("too_large", "The playbook exceeds the 256 KB limit. Split it, or link to long text instead.")
-    elif not error and OURS_MARKER in lines:
+    elif not error and OURS_MARKER in lines:  # the opening marker of a merge conflict
         message = "Unresolved merge conflict. Keep the lines that you want and delete the conflict markers."
         error = FileError("merge_conflict", message, lines.index(OURS_MARKER) + 1)
     return LocalFile(path, text, error)
 
 
 def _is_playbook(file: LocalFile) -> bool:
-    """Return True for a playbook, even a broken one. Other YAML files can hold secrets and are never sent."""
+    """Guess from its top-level keys whether a YAML file is a playbook, even an invalid one.
+
+    Other YAML files can contain secrets, so they must not be sent to the portal.
+    """
     keys = _scan_top_level(file.text)
     identifying_keys = IDENTIFYING_KEYS.intersection(keys)
     has_slug_and_name = "slug" in keys and "name" in keys
-    if len(identifying_keys) >= 2 or has_slug_and_name:
+    if len(identifying_keys) >= 2 or has_slug_and_name:  # a single key, such as `version`, is common in other files
         return True
     if file.error and file.error.code == "unreadable":
         return True  # report the error instead of skipping a possible playbook
@@ -155,9 +158,12 @@ def _is_playbook(file: LocalFile) -> bool:
 
 
 def _scan_top_level(text: str) -> dict[str, str]:
-    """Map each top-level YAML key to the rest of its line. The first occurrence of a key wins."""
+    """Map each top-level YAML key to its raw value, using regular expressions so that invalid YAML also works.
+
+    The first occurrence of a key wins.
+    """
     values: dict[str, str] = {}
-    if _is_flow_mapping(text):
+    if _is_flow_mapping(text):  # {key: value, ...}
         for key, value in FLOW_KEY_RE.findall(text):
             values.setdefault(key, value)
         return values
@@ -165,7 +171,7 @@ def _scan_top_level(text: str) -> dict[str, str]:
     matches = BLOCK_KEY_RE.findall(text)
     if not matches:
         return values
-    top_level_indent, _, _ = matches[0]
+    top_level_indent, _, _ = matches[0]  # the whole document may be indented, so the first key sets the level
     for indent, key, value in matches:
         if len(indent) <= len(top_level_indent):
             values.setdefault(key.lower(), value)

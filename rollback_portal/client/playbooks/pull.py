@@ -41,8 +41,8 @@ STALE_CHECKOUT = Outcome("conflict", "This checkout does not include the playboo
 
 
 def pull(portal: PortalClient, args: Namespace) -> Report:
-    """Create or update one file per playbook. Everything is decided before the first file is written."""
-    remotes = fetch_remotes(portal)
+    """Download the portal's playbooks to a folder or a single file. All changes are planned before any is written."""
+    remotes = fetch_remotes(portal)  # the portal's playbooks, by slug
     for slug in args.playbook:
         if slug not in remotes:
             raise UsageError(f"The portal has no playbook with the slug “{slug}”. Nothing was changed.")
@@ -53,7 +53,7 @@ def pull(portal: PortalClient, args: Namespace) -> Report:
 
     is_new_file = target.suffix.lower() in files.YAML_SUFFIXES and not target.exists()
     is_single_file = target.is_file() or is_new_file
-    is_requested = is_single_file or bool(args.playbook)
+    is_explicit = is_single_file or bool(args.playbook)  # explicitly selected playbooks are never skipped
     slugs = args.playbook or list(remotes)
     if is_single_file:
         slugs = [_get_file_slug(target, local_files, args, remotes)]
@@ -69,7 +69,7 @@ def pull(portal: PortalClient, args: Namespace) -> Report:
         elif matches:
             outcome = _plan_update(portal, remote, matches[0], checkout, force=args.force)
         else:
-            outcome = _plan_creation(remote, default_path, checkout, is_requested=is_requested)
+            outcome = _plan_creation(remote, default_path, checkout, is_requested=is_explicit)
         path = matches[0].path if matches else default_path
         plans.append(FilePlan(path, remote, outcome))
 
@@ -85,17 +85,20 @@ def _holds_playbook(file: LocalFile, slug: str, default_path: Path) -> bool:
 
 
 def _write_files(plans: Sequence[FilePlan]) -> bool:
-    """Write the files and their state as planned. Return True if anything changed."""
-    is_stale = any(plan.outcome is STALE_CHECKOUT for plan in plans)
+    """Write the pulled files, and record in the state file which portal version each includes.
+
+    Return True if anything was written.
+    """
+    needs_git_pull = any(plan.outcome is STALE_CHECKOUT for plan in plans)
     has_written = False
     for plan in plans:
         if plan.outcome.text is not None:
             state.write_file(plan.path, plan.outcome.text)
             has_written = True
-        elif is_stale:
-            # A needless change to the state file would block the `git pull` that a stale checkout needs.
+        elif needs_git_pull:
+            # Leave the state file alone where possible, because uncommitted changes to it would block `git pull`.
             continue
-        if plan.outcome.includes_remote:
+        if plan.outcome.includes_remote:  # the file now has the portal's changes
             has_written_state = state.write_state(plan.path, _build_state(plan.remote))
             has_written = has_written or has_written_state
     return has_written
@@ -126,7 +129,8 @@ def _plan_creation(remote: RemoteFile, path: Path, checkout: Checkout, *, is_req
     if not is_requested:
         if remote["retired_at"]:
             return Outcome("skipped", "The playbook is retired.")
-        if location := _find_other_location(remote["source"], path.parent, checkout):
+        last_push = remote["source"]
+        if location := _find_other_location(last_push, path.parent, checkout):
             return Outcome("skipped", f"The playbook is managed in {location}.")
     if path.exists() or path.is_symlink():
         return Outcome("conflict", f"This file is not the playbook “{remote['slug']}”. Rename it, then pull again.")
@@ -134,7 +138,7 @@ def _plan_creation(remote: RemoteFile, path: Path, checkout: Checkout, *, is_req
 
 
 def _find_other_location(last_push: Source | None, folder: Path, checkout: Checkout) -> str | None:
-    """Return the other repository, or the file outside `folder`, that a playbook was pushed from, if any."""
+    """Return where the playbook's file is maintained, if not in `folder`: another repository's URL, or a file path."""
     if not last_push:
         return None
     if not last_push["repository"] or not checkout.repository:
@@ -150,49 +154,62 @@ def _find_other_location(last_push: Source | None, folder: Path, checkout: Check
 def _plan_update(
     portal: PortalClient, remote: RemoteFile, file: LocalFile, checkout: Checkout, *, force: bool
 ) -> Outcome:
-    """Decide whether to keep an existing file, overwrite it or merge the portal's version into it."""
-    content = remote["content"]
+    """Decide whether to keep an existing file, overwrite it or merge the portal's version into it.
+
+    An outcome with `text` rewrites the file; `includes_remote` records that it then has the portal's changes.
+    """
+    portal_text = remote["content"]
     last_push = remote["source"]
-    pulled = state.read_state(file.path)
-    if not file.error and is_same_text(file.text, content):
+    last_pull = state.read_state(file.path)
+    if not file.error and is_same_text(file.text, portal_text):
         return Outcome("unchanged", includes_remote=True)
     if force:
-        return Outcome("replaced", "Local changes were discarded.", content, includes_remote=True)
+        return Outcome("replaced", "Local changes were discarded.", text=portal_text, includes_remote=True)
     if file.error:
         return Outcome("conflict", f"Line {file.error.line}: {file.error.message} {FORCE_ADVICE}")
 
     if last_push and not last_push["edited_in_portal"]:
-        is_draft_discarded = not is_same_text(content, last_push["content"])
+        # No one edited it in the portal, so different text there means that the pushed draft was discarded.
+        is_draft_discarded = not is_same_text(portal_text, last_push["content"])
         if is_draft_discarded:
             return Outcome("kept", "The pushed draft was discarded in the portal. The next push creates it again.")
 
-    contains_push = checkout.contains_push(last_push) if last_push else None  # None means unknown
-    if not _has_local_changes(file, last_push, pulled, contains_push=bool(contains_push)):
-        return Outcome("updated", text=content, includes_remote=True)
-    if pulled and pulled.version == remote["version"]:
+    git_has_last_push = checkout.contains_push(last_push) if last_push else None  # None means unknown
+    if not _has_local_changes(file, last_push, last_pull, contains_push=bool(git_has_last_push)):
+        return Outcome("updated", text=portal_text, includes_remote=True)
+
+    # The file has local changes. Merge only if the portal's text has changed too.
+    if last_pull and last_pull.version == remote["version"]:
         return Outcome("kept", "The file has local changes, and the portal has none.")
-    if contains_push is False:
-        return STALE_CHECKOUT
-    if pulled and pulled.text_hash == hash_text(content):  # a newer version with the same text, as after a revert
+    if git_has_last_push is False:
+        return STALE_CHECKOUT  # the user must run `git pull` first
+    if last_pull and last_pull.text_hash == hash_text(portal_text):
+        # The portal has a newer version with the same text, as after a revert. Record that version as pulled.
         return Outcome("kept", "The file has local changes, and the portal has none.", includes_remote=True)
-    base = _find_base(portal, remote, pulled, checkout)
-    return _plan_merge(base, file.text, content)
+    base = _find_base(portal, remote, last_pull, checkout)
+    return _plan_merge(base, file.text, portal_text)
 
 
 def _has_local_changes(
     file: LocalFile, last_push: Source | None, pulled: state.FileState | None, *, contains_push: bool
 ) -> bool:
-    """Return True if the file was edited since it was last pushed or pulled."""
+    """Return whether the file was edited since it was last pushed to or pulled from the portal.
+
+    `pulled` records the last pull. `contains_push` is whether the Git history includes the last push.
+    """
     if last_push and is_same_text(file.text, last_push["content"]):
         return False
     if pulled and pulled.text_hash == hash_text(file.text):
-        # A file that equals the last pull was reverted on purpose if the checkout also has a later push.
+        # The file matches the last pull. If Git history has a later push, someone reverted it, which is an edit.
         return contains_push and _was_pushed_since(pulled, last_push)
     return True
 
 
 def _plan_merge(base: str | None, local_text: str, portal_text: str) -> Outcome:
-    """Plan a three-way merge. `base` is the common ancestor of both texts, or None if it is unknown."""
+    """Plan a three-way merge. `base` is the common ancestor of both texts, or None if it is unknown.
+
+    An outcome with `text` rewrites the file; `includes_remote` records that it then has the portal's changes.
+    """
     if base is None:
         detail = "The file differs from the portal and was not changed. Compare them with diff."
         return Outcome("conflict", f"{detail} {FORCE_ADVICE} To keep the file's version, run push with --force.")
@@ -212,27 +229,32 @@ def _was_pushed_since(pulled: state.FileState, source: Source | None) -> bool:
 def _find_base(
     portal: PortalClient, remote: RemoteFile, pulled: state.FileState | None, checkout: Checkout
 ) -> str | None:
-    """Return the text that both the file and the portal's version descend from, or None if it is not available."""
+    """Return the base text for merging the local file with the portal's version, or None if it is not available.
+
+    The base is the text of the last push or the last pull (recorded in `pulled`), whichever is more recent.
+    """
     last_push = remote["source"]
     pushed_text: str | None = last_push["content"] if last_push else None
     if pulled is None:
         return pushed_text
     if last_push and pulled.text_hash == last_push["text_hash"]:
         return pushed_text
-    # In Git, pipelines push without updating the state file, so the last push can be newer than the last pull.
+
+    # Use a differing push only in a Git checkout, where CI can push a commit without updating the record of the pull.
     is_git_checkout = bool(checkout.commit)
-    fallback = pushed_text if is_git_checkout else None
-    if fallback is not None and _was_pushed_since(pulled, last_push):
-        return fallback
+    git_pushed_text = pushed_text if is_git_checkout else None
+    if git_pushed_text is not None and _was_pushed_since(pulled, last_push):
+        return git_pushed_text
 
     # Otherwise the base is the revision that was pulled, provided that the portal still has that text.
     try:
-        text: str = portal.get(f"/playbooks/{remote['slug']}/revisions/{pulled.revision}")["content"]
+        pulled_text: str = portal.get(f"/playbooks/{remote['slug']}/revisions/{pulled.revision}")["content"]
     except RejectedError as rejection:
         if rejection.code == "not_found":  # the pulled draft was discarded
-            return fallback
+            return git_pushed_text
         raise
-    return text if hash_text(text) == pulled.text_hash else fallback
+    is_unchanged_since_pull = hash_text(pulled_text) == pulled.text_hash
+    return pulled_text if is_unchanged_since_pull else git_pushed_text
 
 
 def _build_report(plans: Sequence[FilePlan], *, has_written: bool) -> Report:
