@@ -173,7 +173,7 @@ def check_periodic_tasks(status: EngineStatus) -> Iterator[Finding]:
     failing_tasks = task_health.list_failing_tasks(status.workers)
     for task in failing_tasks:
         summary = f"The periodic task “{task.name}” has been failing since {task.since} with {task.error_type}"
-        if task.item:
+        if task.item:  # the oldest failing item; empty if the whole task fails
             yield Finding(
                 WARNING,
                 f"{summary}. Failing items: {task.failure_count}. Search the worker's log for the oldest, "
@@ -223,6 +223,7 @@ def _check_database() -> Iterator[Finding]:
 
 def _check_database_role() -> Iterator[Finding]:
     with connection.cursor() as cursor:
+        # timeline_event is the audit log's table.
         cursor.execute(
             "SELECT pg_get_userbyid(relowner) = current_user, current_setting('is_superuser') = 'on' "
             "FROM pg_class WHERE oid = 'timeline_event'::regclass"
@@ -272,7 +273,10 @@ def _check_demo_accounts() -> Iterator[Finding]:
 
 
 def _check_audit_log() -> Iterator[Finding]:
-    """Verify a short audit log in full. For a long one, check the latest anchors and report the daily verification."""
+    """Check the audit log against its anchors (hashes stored outside the database), and verify its entries.
+
+    A short log is verified now. For a long one, the result of the daily verification is reported instead.
+    """
     daily_report = daily_check.load_latest_report()
     current_report = None
     try:
@@ -297,7 +301,7 @@ def _check_audit_log() -> Iterator[Finding]:
             "undetected.",
         )
 
-    # Prefer a report with faults, and otherwise the newer report.
+    # Show the faults of the first report that has any. If neither does, report the newer one as passed.
     reports = [report for report in (current_report, daily_report) if report]
     for report in reports:
         if report.faults:
@@ -354,6 +358,7 @@ def _check_disk_space() -> Iterator[Finding]:
 
 
 def _check_anchor_webhooks() -> Iterator[Finding]:
+    """Report on each webhook that receives the audit log's anchors (its latest hashes) for safekeeping."""
     for url in settings.ANCHOR_WEBHOOKS:
         state = webhooks.load_state(url)
         if last_error := state.trouble:

@@ -56,20 +56,21 @@ def load_engine_status() -> EngineStatus:
         cursor.execute(DATABASE_STATE_SQL)
         is_read_only, schema_epoch, now = cursor.fetchone()
     workers = list(get_live_workers().order_by("owner"))
-    pass_ages = []
+    # The schema epoch increases with each incompatible migration. Workers of another epoch cannot take runs.
+    self_test_ages = []
     for worker in workers:
         if worker.self_test_passed_at and worker.schema_epoch == schema_epoch:
             age = now - worker.self_test_passed_at
-            pass_ages.append(max(0.0, age.total_seconds()))
+            self_test_ages.append(max(0.0, age.total_seconds()))
 
-    # Freezes are set either automatically after a restore, or by users.
+    # Rollbacks are frozen either automatically after a database restore, or by users.
     freeze_count = Freeze.objects.active().filter(stops="rollbacks").count()
     restore_freeze_count = restore_guard.get_restore_freezes().count() if freeze_count else 0
     return EngineStatus(
         is_read_only=is_read_only,
         schema_epoch=schema_epoch,
         workers={worker: get_worker_status(worker, schema_epoch=schema_epoch, now=now) for worker in workers},
-        self_test_age_seconds=min(pass_ages, default=None),
+        self_test_age_seconds=min(self_test_ages, default=None),
         restore_freeze_count=restore_freeze_count,
         user_freeze_count=max(0, freeze_count - restore_freeze_count),
     )

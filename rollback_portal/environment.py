@@ -250,33 +250,30 @@ def build_sso_config(
 
 
 def build_database_config(url: str) -> dict[str, Any]:
-    """Return the DATABASES entry for a Postgres URL, with the timeouts that the engine relies on.
-
-    statement_timeout and lock_timeout are in milliseconds (see the engine's notes on database settings).
-    """
+    """Return the DATABASES entry for a Postgres URL, with defaults for pooling, timeouts and query planning."""
     config: dict[str, Any] = {**dj_database_url.parse(url)}
     config["CONN_HEALTH_CHECKS"] = True
-    config["CONN_MAX_AGE"] = 0
+    config["CONN_MAX_AGE"] = 0  # Django requires this with a connection pool
     options: dict[str, object] = {**config.get("OPTIONS", {})}
     # A socket URL has its host and port in the query string, but `dbshell` reads only HOST and PORT.
     config["HOST"] = options.pop("host", config["HOST"])
     config["PORT"] = options.pop("port", config["PORT"])
 
-    # A worker advances a dozen runs concurrently, each with a lease renewal thread, plus its periodic tasks. The pool
-    # reconnects with exponential backoff until `reconnect_timeout`. With the default of five minutes, recovery could
-    # take as long again as the outage itself.
+    # The pool must fit a worker's dozen concurrent runs, their lease renewal threads and its periodic tasks.
+    # Reconnection backs off exponentially until `reconnect_timeout`, so a short one speeds up recovery from an outage.
     pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 60}
     options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
     options.setdefault("connect_timeout", 5)
-    # Most queries join related rows. Planning every order of eight joins takes Postgres 20 ms, ten times as long as
-    # running the query; four joins take 1 ms.
-    options.setdefault(
-        "options",
+    server_options = (
+        # These timeouts are in milliseconds.
         "-c statement_timeout=10000 -c lock_timeout=3000 -c idle_in_transaction_session_timeout=15000 -c timezone=UTC"
-        " -c jit=off"  # subqueries that stop at the first match have high cost estimates, but compiling takes longer
-        " -c join_collapse_limit=4 -c from_collapse_limit=4",
+        # Overestimated subquery costs would trigger JIT compilation, which takes longer than the query itself.
+        " -c jit=off"
+        # Limit join reordering. Planning eight joins takes 20 ms, ten times the query's run time; four take 1 ms.
+        " -c join_collapse_limit=4 -c from_collapse_limit=4"
     )
-    options.setdefault("tcp_user_timeout", 10000)
+    options.setdefault("options", server_options)
+    options.setdefault("tcp_user_timeout", 10000)  # milliseconds
     # The same few hundred statements recur, so prepare them: Postgres then plans each once per connection.
     options.setdefault("server_side_binding", True)
     options.setdefault("prepare_threshold", 2)

@@ -54,7 +54,7 @@ class HealthReport:
 
     def list_blockers(self) -> list[str]:
         """Return a code for each reason why an approved rollback could not run."""
-        if self.engine:
+        if self.engine:  # loaded only if the database, migration and key checks below have passed
             return self.engine.list_blockers()
         if self.database != "up":
             return [f"database_{self.database}"]
@@ -69,8 +69,8 @@ class HealthReport:
 def readiness(request: HttpRequest) -> JsonResponse:
     """Return 200 if the database and a worker are working and the process is not stopping.
 
-    `?for=pages` requires no worker, and `?for=rollbacks` also requires that nothing is frozen after a restore. The
-    broker's status and users' freezes are reported but never cause a 503.
+    `?for=pages` checks only that pages can be served, which needs no worker. `?for=rollbacks` is the strictest: it also
+    fails while rollbacks are frozen after a database restore. A broker outage or a user's freeze never causes a 503.
     """
     report = check_health()
     blockers = report.list_blockers()
@@ -97,7 +97,7 @@ def check_health() -> HealthReport:
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
-        major_version = connection.connection.info.server_version // 10000
+        major_version = connection.connection.info.server_version // 10000  # 160002 is version 16.2
         if version_error(major_version):
             report.database = "unsupported"
             return report
@@ -143,19 +143,19 @@ def _is_migrated() -> bool:
         unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
         if unapplied:
             return False
-        _migrations_confirmed.append(True)
+        _migrations_confirmed.append(True)  # a module-level list used as a flag
     return True
 
 
 def _has_known_keys() -> bool:
-    """Return True if our keys match those registered in the database. A positive result is cached."""
+    """Return True if this process's secret and encryption keys match the database's record. Success is cached."""
     if not _keys_confirmed:
         try:
             known_keys.require_matching_keys(check_instance=True)
         except known_keys.KeyMismatchError as error:
             logger.error(error)
             return False
-        _keys_confirmed.append(True)
+        _keys_confirmed.append(True)  # a module-level list used as a flag
     return True
 
 

@@ -121,7 +121,7 @@ def _build_version_boxes(now: datetime) -> list[dict[str, object]]:
 
 
 def build_votes(now: datetime) -> list[dict[str, object]]:
-    """Return one vote in each state."""
+    """Return one sample vote in each state. `line` is a status line, and `because` says why someone cannot vote."""
     return [
         {"state": "approved", "name": "Josh Whitlam", "role": "Client Success Lead", "at": now - timedelta(seconds=60)},
         {

@@ -51,7 +51,7 @@ def gallery(request: HttpRequest, page: str = "parts") -> HttpResponse:
 
 
 def build_sample_context(now: datetime) -> dict[str, object]:
-    """Return the context of all gallery pages: one incident that started thirteen minutes ago."""
+    """Return sample data for the UI component gallery: one incident that started about thirteen minutes ago."""
     start = now - timedelta(minutes=12, seconds=48)
     return {
         **_build_shell_context(now),
@@ -60,6 +60,7 @@ def build_sample_context(now: datetime) -> dict[str, object]:
         "start": start,
         "end": start + timedelta(hours=1),
         "target_at": start + timedelta(minutes=30),
+        # Forecast recovery times: before `target_at`, shortly after it, and after `end`.
         "healthy_at": now + timedelta(minutes=12),
         "late_healthy_at": now + timedelta(minutes=20),
         "overdue_healthy_at": now + timedelta(minutes=55),

@@ -18,7 +18,11 @@ PENDING_STEPS = build_rows(
 
 
 def build_context(now: datetime) -> dict[str, object]:
-    """Return the sample run as of `now`."""
+    """Return sample data about a rollback run for the UI component gallery, with times relative to `now`.
+
+    `build_rows` turns tuples into dicts with the space-separated keys. Segments are periods of a service's impact bar.
+    Indicators show how far a step has got, and the state "lit" means confirmed.
+    """
     return {
         "points": build_readings(now),
         "rising_points": build_readings(now, peak_only=True),
@@ -92,7 +96,10 @@ def build_chart_events(now: datetime) -> list[dict[str, object]]:
 
 
 def _build_succeeded_step() -> dict[str, object]:
-    """Return a sample step that has succeeded. `used`, `usual` and `limit` are durations in seconds."""
+    """Return a sample step that has succeeded, with all its progress indicators (`lamps`) confirmed ("lit").
+
+    `used`, `usual` and `limit` are its actual duration, typical duration and timeout, in seconds.
+    """
     indicators = [{"name": name, "state": "lit", "text": "14:12:15"} for name in ("Requested", "Accepted", "Effective")]
     return {
         "position": 1,
@@ -107,7 +114,10 @@ def _build_succeeded_step() -> dict[str, object]:
 
 
 def _build_verifying_step(now: datetime) -> dict[str, object]:
-    """Return a sample step under verification, with progress indicators (`lamps`) and check results (`proofs`)."""
+    """Return a sample step under verification, with progress indicators (`lamps`) and check results (`proofs`).
+
+    `usual` is its typical duration and `limit` its timeout, in seconds. An indicator is "lit" once it is confirmed.
+    """
     sent_at = _seconds_before(now, 151)
     return {
         "position": 2,
@@ -145,7 +155,7 @@ def _build_verifying_step(now: datetime) -> dict[str, object]:
 
 
 def _build_row_count_step() -> dict[str, object]:
-    """Return a sample step that compares row counts. `usual` and `limit` are durations in seconds."""
+    """Return a sample step that compares row counts. `usual` is its typical duration and `limit` its timeout (s)."""
     return {
         "position": 3,
         "title": "Check for missing rows",
@@ -163,7 +173,10 @@ def _build_row_count_step() -> dict[str, object]:
 
 
 def build_timeline(now: datetime) -> list[dict[str, object]]:
-    """Return sample timeline entries, newest first. `ago` is in seconds, and a row may omit trailing fields."""
+    """Return sample timeline entries, newest first. `ago` is in seconds, and a row may omit trailing fields.
+
+    An entry has either an `icon`, or a `state` with the kind of object that is in that state (`of`).
+    """
     entries = build_rows(
         "ago text icon actor note state of",
         (17, "Share domain is serving v2.30.4 (2 of 3)", "", "", "", "verifying", "step"),

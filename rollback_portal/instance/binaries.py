@@ -51,17 +51,17 @@ def ensure_cluster_binaries() -> Path:
 def ensure_installed(
     lock: Path, description: str, user: DatabaseUser, fallback_dir: Path, *, alternative: str = ""
 ) -> Path:
-    """Return the installation directory (prefix) of the packages in the lock file, downloading them on first use.
+    """Return the installation directory (prefix) of the conda packages pinned in `lock`, downloading them if needed.
 
-    The prefix is next to the Python packages, or in `fallback_dir` if `user` cannot reach those. The builds embed their
-    path, so they are never copied and are reinstalled after a move. Raises LauncherError, with `description` and
-    `alternative` in its message, if the download fails.
+    It is in the Python environment, or in `fallback_dir` if the OS `user` cannot access that. The binaries embed their
+    path, so they are reinstalled if the directory has moved. If the download fails, raises LauncherError with the
+    packages' `description` and the `alternative` advice.
     """
     prefix = _choose_prefix(lock, user, fallback_dir)
     if _is_installed(prefix):
         return prefix
     prefix.parent.mkdir(exist_ok=True)
-    prefix.parent.chmod(0o755)  # under root, the databases run as another user
+    prefix.parent.chmod(0o755)  # if we are root, the databases run as another user, who needs access
     with (
         timed_step(f"Downloading {description} from conda-forge"),
         tempfile.TemporaryDirectory(dir=prefix.parent) as temp_dir,
@@ -79,7 +79,10 @@ def ensure_installed(
 
 
 def _choose_prefix(lock: Path, user: DatabaseUser, fallback_dir: Path) -> Path:
-    """Return the installation directory: in the Python environment if that is usable, otherwise in `fallback_dir`."""
+    """Return where to install the packages pinned in the lock file `lock`.
+
+    Prefer the Python environment. Use `fallback_dir` if the OS `user` cannot access it or it is not writable.
+    """
     dir_name = _get_prefix_name(lock)
     python_prefix = Path(sys.prefix)
     if not user.can_reach(python_prefix):
@@ -97,7 +100,7 @@ def _is_installed(prefix: Path) -> bool:
     or data directory around it is moved or copied. Its pkg-config file records the path it was installed for.
     """
     pkg_config = prefix / "lib" / "pkgconfig" / "libpq.pc"
-    if not pkg_config.exists():
+    if not pkg_config.exists():  # not a Postgres installation, so there is no recorded path to compare
         return prefix.exists()
     first_line, _, _ = pkg_config.read_bytes().partition(b"\n")
     original_prefix = first_line.removeprefix(b"prefix=")

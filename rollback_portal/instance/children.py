@@ -42,7 +42,7 @@ def get_shutdown_stage(name: str) -> int:
 
 
 def build_postgres(command: tuple[str, ...], env: Mapping[str, str], user: DatabaseUser, socket_dir: Path) -> ChildSpec:
-    """Specify Postgres. SIGINT is its fast shutdown; SIGQUIT is immediate and requires crash recovery."""
+    """Return the process spec of Postgres. SIGINT is its fast shutdown; SIGQUIT is immediate and needs recovery."""
     return ChildSpec(
         "postgres",
         command,
@@ -60,7 +60,7 @@ def build_valkey(command: tuple[str, ...], env: Mapping[str, str], user: Databas
 
 
 def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> ChildSpec:
-    """Specify the provider simulators. They print their URLs and need neither Django nor a database."""
+    """Return the process spec of the provider simulators. They print their URLs and need no Django or database."""
     command = (
         PYTHON,
         "-m",
@@ -76,10 +76,10 @@ def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> Ch
 def build_prepare(
     env: Mapping[str, str], *, demo: bool, single_node: bool = False, stdout_path: Path | None = None
 ) -> ChildSpec:
-    """Specify the idempotent `prepare` command: migrations, grants, bundled playbooks and any demo data.
+    """Return the process spec of the idempotent `prepare` command: migrations, grants, playbooks and any demo data.
 
-    `single_node` means that no other machine can use this database. Changed keys are then treated as intentional, and a
-    moved or copied data directory gets new cookies.
+    `single_node` means that no other machine uses this database. The command then adopts this machine's secret keys and
+    instance name, even if the database has recorded different ones.
     """
     options = []
     if demo:
@@ -95,7 +95,7 @@ def build_setup_link(data_dir: DataDir, env: Mapping[str, str]) -> ChildSpec:
 
 
 def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpec:
-    """Specify the web server. In-flight requests get 3 s to finish at shutdown."""
+    """Return the process spec of the web server. In-flight requests get 3 s to finish at shutdown."""
     bind_options = ("--host", listen_address.host, "--port", str(listen_address.port))
     server_options = ("--timeout-graceful-shutdown", "3", "--no-access-log")
     command = (PYTHON, "-m", "uvicorn", "rollback_portal.asgi:application", *bind_options, *server_options)
@@ -104,12 +104,13 @@ def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpe
 
 
 def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
-    """Specify a worker. It also polls Postgres, so rollbacks continue while the broker is down."""
+    """Return the process spec of a Celery worker. It also polls Postgres, so rollbacks continue without the broker."""
     name = "worker" if number == 1 else f"worker-{number}"
     pool_options = ("--pool", "threads", "--concurrency", str(WORKER_THREADS), "-Q", "rollback,default")
     node_options = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
     command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool_options, *node_options)
     liveness_file = DataDir(Path(env["PORTAL_DATA_DIR"])).run / f"{name}.alive"
+    # Withhold the table owner's database URL, so that a worker cannot alter the schema.
     worker_env = {**_without_owner_url(env), "WORKER_LIVENESS_FILE": str(liveness_file)}
     return ChildSpec(name, command, worker_env, parent_death_signal=SIGKILL, liveness_file=liveness_file)
 

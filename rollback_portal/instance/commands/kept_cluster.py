@@ -76,11 +76,14 @@ def _prune_cache() -> None:
 
 
 def _build_cached_cluster(cached_cluster: Path) -> None:
-    """Migrate a new cluster and add it to the cache atomically. A killed run leaves only a draft directory."""
+    """Build a migrated Postgres cluster for tests, and move it into the cache atomically.
+
+    If the process is killed, the cache is left with only a "draft-" directory, which the next build deletes.
+    """
     _prune_cache()
     staging_dir = Path(tempfile.mkdtemp(prefix="draft-", dir=CACHE_DIR))
     data_dir = DataDir(Path(tempfile.mkdtemp(prefix="rollback-portal-test-")))
-    data_dir.root.chmod(0o711)  # under root, the database user must traverse it
+    data_dir.root.chmod(0o711)  # if we are root, Postgres runs as another user, who must be able to enter it
     try:
         with timed_step("Building the cached test database"):
             data_dir.create()
@@ -100,7 +103,8 @@ def _migrate(data_dir: DataDir) -> None:
     databases = DatabaseServers(data_dir, secrets, throwaway=True)
     with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)
-        listen_address = ListenAddress("127.0.0.1", 8000, "up")  # the settings need one, but nothing is served
+        # The settings need an address and a mode ("up" is the non-demo one), although nothing is served.
+        listen_address = ListenAddress(host="127.0.0.1", port=8000, mode="up")
         instance_env = environment.build_instance_env(data_dir, listen_address, secrets)
         env = {**os.environ, **instance_env, **databases.get_urls()}
         supervisor.run_once(ChildSpec("prepare", MIGRATE_COMMAND, env))

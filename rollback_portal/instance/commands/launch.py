@@ -109,7 +109,7 @@ class Startup:
             self._start_simulators()
         for name in external_servers.list_configured():
             print_message(f"  Using the external server in {name}")
-        if names := self._servers.embedded_names:
+        if names := self._servers.embedded_names:  # the database servers that the launcher runs itself
             self._servers.ensure_binaries()
             with timed_step(f"Starting {' and '.join(names)}"):
                 self._servers.start(self._supervisor)
@@ -117,6 +117,8 @@ class Startup:
         if self._is_demo:
             self._wait_for_simulators()
         self._prepare_database()
+
+        # Save the configuration for management commands that run in another shell.
         environment.save_listen_address(self._data_dir.listen_address, self._listen_address)
         environment.save(self._data_dir.environment, _select_product_env(self._env))
         setup_url = self._start_web_and_workers()
@@ -144,18 +146,19 @@ class Startup:
 
     def _prepare_database(self) -> None:
         """Run the `prepare` command, unless its inputs are unchanged since it last ran."""
-        fingerprint = self._servers.compute_fingerprint(self._env)  # None for an external database
+        fingerprint = self._servers.compute_fingerprint(self._env)  # of those inputs; None for an external database
         if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
             return
         description = "Preparing the database and demo data" if self._is_demo else "Preparing the database"
-        single_node = self._servers.embeds_database
+        single_node = self._servers.embeds_database  # no other machine can use an embedded database
         output_path = self._data_dir.run / "prepared.txt"
         with timed_step(description):
             self._supervisor.run_once(
                 children.build_prepare(self._env, demo=self._is_demo, single_node=single_node, stdout_path=output_path)
             )
         if not single_node:
-            # Cookie names include the instance ID, so machines that share a database use the ID that `prepare` prints.
+            # Adopt the shared database's instance ID, which `prepare` prints. Cookie names include it, so all machines
+            # must use the same one.
             self._env["PORTAL_INSTANCE"] = environment.load(output_path)["PORTAL_INSTANCE"]
         if fingerprint:
             preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
@@ -212,7 +215,7 @@ def _parse_simulator_hosts(urls_file: Path) -> list[str]:
 
 
 def _select_product_env(env: dict[str, str]) -> dict[str, str]:
-    """Return the variables that the product reads or that the launcher has set."""
+    """Return the environment variables worth saving: the portal's own settings, and any that the launcher has set."""
     selected = {}
     for name, value in env.items():
         is_set_by_launcher = os.environ.get(name) != value

@@ -47,14 +47,14 @@ def parse(mode: str, arguments: list[str]) -> Options:
         parser.add_argument("--fresh", action="store_true", help="delete the data directory's contents first")
     args = parser.parse_args(arguments)
     data_path = resolve_data_dir(args.data_dir, mode)
-    return Options(mode, args.host, args.port, data_path, args.workers, getattr(args, "fresh", False))
+    return Options(mode, args.host, args.port, data_path, args.workers, fresh=getattr(args, "fresh", False))
 
 
 def resolve_data_dir(option_path: Path | None, mode: str = "") -> Path:
     """Return the data directory, resolving a relative path against the caller's working directory.
 
-    `mode` is `demo`, `up`, or empty for a command that works on either. Symlinks are resolved because an instance is
-    identified by its path: reached through another path, it would be mistaken for a copy.
+    `mode` is "demo", "up" (a real installation), or empty for a command that works on either. Symlinks are resolved
+    because an instance is identified by its path, and would be mistaken for a copy if reached through another one.
     """
     if option_path:
         configured_path = option_path
@@ -69,7 +69,7 @@ def resolve_data_dir(option_path: Path | None, mode: str = "") -> Path:
 
 def _get_default_dir(mode: str, installation: Path, demo: Path) -> Path:
     """Choose between the two default data directories. An empty `mode` means a command that works on either."""
-    existing_mode = run_mode.detect_mode(DataDir(installation))
+    existing_mode = run_mode.detect_mode(DataDir(installation))  # empty if the directory holds no instance
     if mode == "demo":
         # Older versions kept the demo in the installation's directory.
         return installation if existing_mode == run_mode.DEMO else demo
