@@ -41,8 +41,8 @@ PLATFORMS = {
 async def install_lock(lock: Path, staging_dir: Path, final_prefix: Path) -> None:
     """Install this platform's builds from `lock` into `staging_dir`, configured to run from `final_prefix`.
 
-    A platform missing from the lock gets the latest compatible builds. Raises rattler's InstallerError, also for a
-    checksum mismatch, and for an unlocked platform GatewayError or SolverError.
+    If the lock file has no entries for this platform, the latest compatible builds are resolved instead, which can
+    raise GatewayError or SolverError. A failed installation or a checksum mismatch raises InstallerError.
     """
     records = []
     for line in lock.read_text().splitlines():
@@ -55,9 +55,10 @@ async def install_lock(lock: Path, staging_dir: Path, final_prefix: Path) -> Non
 
 
 async def update_lock(lock: Path) -> None:
-    """Rewrite `lock` with the latest builds. A platform that cannot be solved is reported and omitted."""
+    """Rewrite the lock file with the latest conda builds for each platform, skipping any that cannot be solved."""
     lines: list[str] = []
     for platform, (system, version) in PLATFORMS.items():
+        # Solve for the oldest supported glibc or macOS version, so that the builds run there too.
         oldest_system = GenericVirtualPackage(PackageName(system), Version(version), BuildString("0"))
         platforms = [Subdir(platform), Subdir("noarch")]
         try:

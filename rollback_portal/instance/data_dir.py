@@ -36,10 +36,10 @@ class DataDir:
         self.lock = data / "lock"
         self.keys = data / "keys"
         self.environment = data / "instance.env"
-        self.prepared = data / "prepared.json"
+        self.prepared = data / "prepared.json"  # fingerprint of the last `prepare` run
         self.sign_ins = data / "demo-sign-ins.txt"
         self.demo_password = data / "demo-password"
-        self.was_set_up = data / "was-set-up"
+        self.was_set_up = data / "was-set-up"  # marks that the first administrator exists
         self.listen_address = data / "door.json"
         self.databases = data / "databases"
         self.simulators = data / "simulators"

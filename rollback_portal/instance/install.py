@@ -64,7 +64,8 @@ def ensure_installed(lock: str) -> None:
     with _hold_install_lock() as lock_fd:
         if is_satisfied(lock):
             return
-        if IN_PROGRESS_MARKER.exists() or not _is_venv_usable():
+        was_interrupted = IN_PROGRESS_MARKER.exists()
+        if was_interrupted or not _is_venv_usable():
             _create_venv()
         INSTALLED_FILE.unlink(missing_ok=True)
         IN_PROGRESS_MARKER.touch()
@@ -169,7 +170,7 @@ def _run_pip(lock: str, lock_fd: int) -> None:
                 pip.wait()
     progress.clear()
     if pip.returncode:
-        IN_PROGRESS_MARKER.unlink()  # pip has undone its own changes
+        IN_PROGRESS_MARKER.unlink()  # pip has undone its own changes, so .venv need not be recreated
         raise InstallError(_describe_failure(log_path.read_text(errors="replace"), log_path))
     print(f"Installed in {time.monotonic() - started_at:.0f}s.", file=sys.stderr, flush=True)
 

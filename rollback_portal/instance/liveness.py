@@ -20,7 +20,7 @@ MAX_FILE_AGE_SECONDS = 60.0
 
 
 def report_alive(path: Path) -> None:
-    """Update the liveness file's modification time, and record this process's identity in it once."""
+    """Touch the liveness file, and write this process's PID and start time into it unless they are already there."""
     path.touch()  # unlike a write, this needs no disk space
     pid = os.getpid()
     if _read_pid(path) != pid:
@@ -40,7 +40,10 @@ class LivenessMonitor:
         self.next_check_at = time.monotonic() + INTERVAL_SECONDS
 
     def is_frozen(self) -> bool:
-        """Check the file if a check is due. Return True if the process has missed too many in a row."""
+        """Return True if the process has not touched its liveness file for too many consecutive checks.
+
+        Returns False between checks, which run at most once per INTERVAL_SECONDS.
+        """
         if time.monotonic() < self.next_check_at:
             return False
         self.next_check_at = time.monotonic() + INTERVAL_SECONDS
@@ -54,7 +57,10 @@ class LivenessMonitor:
 
 
 def check_container(liveness_file: Path, heartbeat_file: Path) -> str:
-    """Kill the worker if it is frozen. Return why it is unhealthy, or ""."""
+    """Run the worker container's health check. Return why it is unhealthy, or "".
+
+    A stale `liveness_file` means that the process hangs, so it is killed. A stale `heartbeat_file` is only reported.
+    """
     frozen_pid = _read_pid(liveness_file) if _is_frozen(liveness_file) else None
     if frozen_pid:
         with contextlib.suppress(ProcessLookupError):

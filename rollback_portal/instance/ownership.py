@@ -17,10 +17,10 @@ def was_written_here(run_dir: Path, directory_id: str | None) -> bool:
 
 
 def _last_ran_here(data_dir: DataDir) -> bool:
-    """Return True if the saved environment shows that the instance last ran in this directory, or was moved to it.
+    """Return True if `data_dir` is where the instance last ran, possibly since moved, and not a copy of it.
 
-    This is the fallback for files from the first release, which have no directory ID. An incomplete start saves no
-    environment, so the result is then False.
+    This checks the path in the saved environment, for files from the first release, which did not record their
+    directory's inode. Returns False if no environment was saved, as after an incomplete start.
     """
     try:
         lines = data_dir.environment.read_text().splitlines()

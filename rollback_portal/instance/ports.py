@@ -33,7 +33,10 @@ def require_free(host: str, port: int) -> None:
 
 
 def choose_simulator_port(port_file: Path, web_port: int) -> int:
-    """Return the simulators' base port, reusing the previous one if it is free, because connections store it."""
+    """Return the first port of a free block for the demo's provider simulators.
+
+    The previous port is reused if possible, because it appears in the demo's stored connections.
+    """
     try:
         previous_port = int(port_file.read_text())
         if _is_free(previous_port):

@@ -16,7 +16,7 @@ INPUT_PATTERNS = ("apps/**/*.py", "rollback_portal/**/*.py", "playbooks/**/*", "
 def compute_fingerprint(
     extra_inputs: Iterable[str], roots: Iterable[Path] = ROOTS, patterns: Iterable[str] = INPUT_PATTERNS
 ) -> str:
-    """Return a digest of everything that `prepare` depends on. `extra_inputs` are the non-file inputs."""
+    """Return a SHA-256 digest of `extra_inputs` and the names and contents of the matching files under `roots`."""
     digest = hashlib.sha256("\0".join(extra_inputs).encode())
     files: set[tuple[Path, Path]] = set()
     for root in roots:

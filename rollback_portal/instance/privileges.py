@@ -68,8 +68,8 @@ def get_database_user(databases: Path) -> DatabaseUser:
 def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
     """Return the directory that holds the databases, creating it if necessary.
 
-    This is `databases` itself or, if `user` cannot reach it (under /root, for example), an external directory that
-    `databases` links to. Raises LauncherError for a copied symlink, which still points at the original's databases.
+    If the database `user` cannot reach `databases` (under /root, for example), it becomes a symlink to an external
+    directory. Raises LauncherError if that symlink was copied from another data directory and still shares its target.
     """
     if databases.is_symlink():
         _claim_symlink_target(databases)
@@ -107,7 +107,10 @@ def _create_external_database_dir(databases: Path) -> Path:
 
 
 def _claim_symlink_target(databases: Path) -> None:
-    """Record this symlink as the owner of its target. Raises LauncherError if it is dangling or a copy."""
+    """Write the symlink's path into the directory that it points to, so that a copy of the link can be detected.
+
+    Raises LauncherError if the symlink is dangling, or is itself a copy of another data directory's link.
+    """
     backlink = databases / BACKLINK_FILE  # holds the path of the owning symlink
     if not databases.exists():
         problem = f"points to {databases.readlink()}, which does not exist"

@@ -96,9 +96,9 @@ def write_pid_file(run_dir: Path, name: str, pid: int, stop_signals: Iterable[si
     # The key names are a stored format: PID files written by older versions must stay readable.
     process_info = {
         "pid": pid,
-        "birth": get_start_token(pid),
+        "birth": get_start_token(pid),  # the start time, to detect PID reuse
         "ways_to_end": [int(stop_signal) for stop_signal in stop_signals],
-        "written_in": ownership.get_directory_id(run_dir),
+        "written_in": ownership.get_directory_id(run_dir),  # to detect a copied data directory
     }
     temp_path = run_dir / f"{name}.new"
     temp_path.write_text(json.dumps(process_info))
@@ -118,11 +118,11 @@ def kill_orphans(run_dir: Path) -> list[str]:
     for pid_file in sorted(run_dir.glob("*.pid")):
         with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
             process_info = json.loads(pid_file.read_text())
-            is_ours = ownership.was_written_here(run_dir, process_info.get("written_in"))
+            is_ours = ownership.was_written_here(run_dir, directory_id=process_info.get("written_in"))
             pid = process_info["pid"]
             start_token = process_info["birth"]
             is_known_child = is_ours and bool(start_token)
-            # The start token differs if the process has exited or its PID has been reused.
+            # The token is based on the start time, so it differs if the process has exited or its PID was reused.
             if is_known_child and get_start_token(pid) == start_token:
                 stop_signals = [signal.Signals(signum) for signum in process_info["ways_to_end"]]
                 _kill_with_escalation(pid, start_token, stop_signals)
@@ -137,7 +137,7 @@ def _kill_with_escalation(pid: int, start_token: str, stop_signals: list[signal.
         send_signal(pid, stop_signal)
         deadline = time.monotonic() + GRACE_SECONDS
         while time.monotonic() < deadline:
-            if get_start_token(pid) != start_token:
+            if get_start_token(pid) != start_token:  # it has exited, even if its PID has been reused
                 return
             time.sleep(0.02)  # not our child, so there is no portable way to wait
 
@@ -151,8 +151,8 @@ def kill_by_working_directory(directory: Path) -> None:
             pid = int(cwd_link.parent.name)
             if cwd_link.readlink() != directory.resolve():
                 continue
-            if start_token := get_start_token(pid):
-                _kill_with_escalation(pid, start_token, [signal.SIGQUIT, signal.SIGKILL])
+            if start_token := get_start_token(pid):  # its start time, or None if it has exited
+                _kill_with_escalation(pid, start_token, stop_signals=[signal.SIGQUIT, signal.SIGKILL])
 
 
 def send_signal(pid: int, signum: signal.Signals) -> None:

@@ -12,7 +12,8 @@ STARTUP_BLOCKERS = {"no_worker", "worker_starting"}
 def is_ready(listen_address: ListenAddress) -> bool:
     """Return True once pages are served and a worker has finished its self-test.
 
-    Other blockers do not delay the start: a freeze after a restore, for example, is lifted in the running portal.
+    Other problems that `/readyz` reports are ignored, because some, such as a freeze after a restore, can only be
+    fixed in the running portal.
     """
     status, body = _get_readyz(listen_address)
     if status != 200:

@@ -27,7 +27,10 @@ TRIAL_VARIABLES = {
 
 
 def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
-    """Copy the backup's mode, secrets and audit log anchors into a new data directory."""
+    """Copy the backup's run mode (demo or regular), secrets and audit log anchors into a new data directory.
+
+    Anchors are signed hashes of the audit log, kept outside the database to detect tampering or lost entries.
+    """
     if data_dir.keys.exists() or data_dir.databases.exists():
         return  # an existing instance keeps its secrets
     path = _get_backup_path(arguments)
@@ -35,13 +38,14 @@ def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
     try:
         with tarfile.open(path, "r:") as archive:
             manifest = json.loads(_read_member(archive, "about.json"))
+            # The run mode is stored in the same file as the listen address.
             listen_address = environment.load_listen_address(data_dir.listen_address)
             environment.save_listen_address(data_dir.listen_address, replace(listen_address, mode=manifest["mode"]))
             keys.import_from_backup(data_dir.keys, _read_member(archive, "secrets").decode())
             for name, destination in destination_by_member.items():
                 if name not in archive.getnames():
                     continue
-                # Keep anchors that survived on another disk: they are newer, and show which entries were lost.
+                # Do not overwrite a file that survived on another disk: its newer anchors reveal what the backup lacks.
                 has_content = destination.exists() and destination.stat().st_size > 0
                 if not has_content:
                     _append_to_private_file(destination, _read_member(archive, name))
@@ -52,7 +56,7 @@ def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
 def run_trial_restore(arguments: Sequence[str], run: CommandRunner) -> int:
     """Restore a backup into a temporary directory, verify its audit log and delete it. Return the exit code.
 
-    Removes everything but TRIAL_VARIABLES from this process's environment.
+    Removes everything but TRIAL_VARIABLES from this process's environment, so that it cannot reach the live instance.
     """
     for name in os.environ.keys() - TRIAL_VARIABLES:
         del os.environ[name]
@@ -89,7 +93,7 @@ def _append_to_private_file(path: Path, content: bytes) -> None:
 
 
 def _get_anchor_file(data_dir: DataDir) -> Path:
-    """Return the file that the instance will read its anchors from. Raises LauncherError if it cannot be written."""
+    """Return the path of the audit log's signed checkpoints (anchors). Raises LauncherError if it is not writable."""
     default_path = data_dir.root / "anchors" / "record.jsonl"
     configured_path = os.environ.get("ANCHOR_FILE", "").strip()
     path = ROOT / (configured_path or default_path)  # the portal's processes resolve relative paths against ROOT

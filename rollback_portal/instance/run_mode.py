@@ -12,7 +12,7 @@ DEMO, UP = "demo", "up"
 
 
 def detect_mode(data_dir: DataDir) -> str:
-    """Return `demo` or `up` from the files present, whichever version wrote them; empty if neither has run."""
+    """Return whether the directory holds a demo (`demo`) or a regular installation (`up`), or "" if it is new."""
     if data_dir.demo_password.exists() or data_dir.sign_ins.exists():
         return DEMO
     if data_dir.was_set_up.exists():

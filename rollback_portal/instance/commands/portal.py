@@ -65,7 +65,7 @@ def main(arguments: list[str]) -> int:
 
     data_path, command_args = _extract_data_dir_option(arguments)
     command_name = command_args[0] if command_args else ""
-    # Help needs no database, and the fault campaign creates its own.
+    # Neither needs this instance's database: `faults`, the fault injection test, creates its own.
     if command_name == "faults" or _is_help_request(command_args):
         _exec((*MANAGE_COMMAND, *command_args), {**os.environ, **PLACEHOLDER_ENV})
     is_dry_run = any(argument in DRY_RUN_OPTIONS for argument in command_args)
@@ -93,6 +93,7 @@ def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
             called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
             env = {**os.environ, **instance_env, "PORTAL_CALLED_FROM": called_from}
             if command_name in COMMANDS_USING_PG_TOOLS:
+                # Locating the Postgres binaries needs no secrets.
                 env["PATH"] = DatabaseServers(data_dir, secrets={}).build_search_path()
             _exec((*MANAGE_COMMAND, *command_args), env)
     except LauncherError as error:
@@ -165,12 +166,13 @@ def _wait_for_instance_env(data_dir: DataDir, in_use_error: DataDirInUseError) -
 
 def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
     """Start the database temporarily, run a management command and return its exit code."""
+    # Clean up after a previous run that was killed.
     processes.kill_orphans(data_dir.run)
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
 
     command_name = arguments[0]
-    is_option = command_name.startswith("-")
+    is_option = command_name.startswith("-")  # a bare option is not a command, so it needs no schema update
     if command_name == "restore":
         restore.import_secrets(data_dir, arguments)
     secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
@@ -206,7 +208,7 @@ def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:
 def _prepare_database(
     data_dir: DataDir, databases: DatabaseServers, supervisor: Supervisor, env: dict[str, str]
 ) -> None:
-    """Bring the schema up to date, unless the inputs of `prepare` are unchanged since it last ran."""
+    """Run the `prepare` command to update the schema, unless its code and settings are unchanged since it last ran."""
     fingerprint = databases.compute_fingerprint(env)  # None for an external database
     if fingerprint and preparation.is_up_to_date(data_dir.prepared, fingerprint):
         return

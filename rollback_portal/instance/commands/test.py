@@ -63,11 +63,13 @@ def main(arguments: list[str]) -> int:
 
 
 def _run_with_servers(data_dir: DataDir, chromium_path: str, arguments: list[str]) -> int:
+    """Run pytest against throwaway database servers, starting from a copy of the cached test cluster."""
     secrets = kept_cluster.copy_into(data_dir)
     databases = DatabaseServers(data_dir, secrets, throwaway=True)
     with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)
-        instance_env = environment.build_instance_env(data_dir, ListenAddress("127.0.0.1", 8000, "up"), secrets)
+        listen_address = ListenAddress(host="127.0.0.1", port=8000, mode="up")  # "up" is the regular, non-demo mode
+        instance_env = environment.build_instance_env(data_dir, listen_address, secrets)
         env = {**os.environ, **instance_env, **databases.get_urls(), "CHROMIUM": chromium_path}
         return run_in_foreground((*PYTEST_COMMAND, *_get_xdist_options(arguments), *arguments), env)
 

@@ -48,10 +48,10 @@ def create_cluster(
     *,
     for_tests: bool = False,
 ) -> None:
-    """Create the cluster with its database and roles, unless it exists. An interrupted attempt leaves none.
+    """Create the Postgres cluster with its database and roles, unless it exists.
 
-    `bin_dir` contains `initdb` and `postgres`. With `for_tests`, the roles may create databases and the application
-    role may bypass triggers to empty them.
+    It is built in a staging directory and then renamed, so an interruption leaves no partial cluster. With `for_tests`,
+    both roles may create databases, and the application role may disable triggers so that tests can empty tables.
     """
     if cluster.exists():
         return
@@ -110,6 +110,7 @@ def clear_stale_lock(cluster: Path) -> None:
         return
     is_running = bool(processes.get_start_token(holder_pid))
     is_live_postgres = is_running and processes.get_name(holder_pid) == "postgres"
+    # In a copied cluster, the file names the original's server, which is not a conflict.
     if is_live_postgres and not _is_other_cluster(Path(holder_cluster), cluster):
         return  # a server that we did not start uses this cluster; Postgres will report the conflict
     processes.kill_by_working_directory(cluster)

@@ -131,9 +131,13 @@ class DatabaseServers:
 
 
 def delete_socket_dir(data_dir: DataDir) -> None:
-    """Delete the last run's socket directory, unless it belongs to the instance that this one was copied from."""
+    """Delete the temporary socket directory of the last run.
+
+    It is kept if the data directory is a copy, because the original instance may still be using it.
+    """
     marker_file = data_dir.run / "sockets"
     marker_text = marker_file.read_text() if marker_file.exists() else ""
+    # The file has two lines: the socket directory's path, and the ID of the directory in which it was written.
     socket_dir, _, directory_id = marker_text.strip().partition("\n")
     has_expected_name = Path(socket_dir).name.startswith("portal-")
     if has_expected_name and ownership.was_written_here(data_dir.run, directory_id):

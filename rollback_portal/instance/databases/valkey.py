@@ -9,12 +9,12 @@ SOCKET_NAME = "valkey.sock"
 def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[str, ...]:
     """Return the server's command line. Its append-only file is stored in `valkey_dir`."""
     settings = {
-        "port": "0",
+        "port": "0",  # disables TCP
         "unixsocket": str(socket_dir / SOCKET_NAME),
         "unixsocketperm": "700",
         "dir": str(valkey_dir),
         "appendonly": "yes",
-        "save": "",
+        "save": "",  # disables RDB snapshots
         "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
         "daemonize": "no",
     }
