@@ -83,6 +83,7 @@ class StrictParser(Parser):
     """Parses request bodies with the strict JSON reader of `rest_api`, and translates deprecated field names."""
 
     def parse_body(self, request: HttpRequest) -> Any:
+        """Parse an uncompressed JSON body, and rename its deprecated fields to their current names."""
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise rest_api.UnsupportedEncodingError(
                 "Content-Encoding is not supported. Send the request body uncompressed. Nothing was changed."
@@ -133,9 +134,9 @@ api = PortalAPI(
 
 
 def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """Attach the operation's query parameters and renamed fields to the request.
+    """Decorate an API operation so that each request carries its allowed query parameters and renamed fields.
 
-    Authentication rejects undeclared query parameters.
+    The authentication step uses `request.declared_parameters` to reject any other query parameter.
     """
     # django-ninja passes the bound method `Operation.run` to decorators in "view" mode.
     operation: Operation = run.__self__  # type: ignore[attr-defined]
@@ -144,7 +145,7 @@ def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpRe
         if model.__ninja_param_source__ == "query":
             # The keys of this django-ninja attribute are the model's parameter names.
             query_names.update(getattr(model, "__ninja_flatten_map__", {}))
-    deprecated_names = _collect_deprecated_names(operation)
+    deprecated_names = _collect_deprecated_names(operation)  # current name → old name, which is still accepted
     deprecated_query_names = {deprecated_names[name] for name in query_names if name in deprecated_names}
     declared = frozenset(query_names | deprecated_query_names)
 

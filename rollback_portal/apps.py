@@ -17,7 +17,7 @@ class PortalConfig(AppConfig):
         from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.core.periodic_tasks import register_periodic_task
         from rollback_portal import (
-            celery,  # noqa: F401  (loading it is the point)
+            celery,  # noqa: F401  (imported to configure the Celery app)
             clock_jumps,
             page_search,
             retention,
@@ -28,6 +28,8 @@ class PortalConfig(AppConfig):
         retention.get_retention_days()  # fail on an invalid RETENTION_DAYS now, not later in a worker
         register_periodic_task("apply retention", retention.delete_expired, interval_seconds=3600)
         register_periodic_task("detect clock jumps", clock_jumps.ClockMonitor().check, interval_seconds=3)
-        gc.freeze()  # exclude startup objects from garbage collection
+
+        # Garbage collection is disabled during start-up. Enable it, without ever scanning the objects created so far.
+        gc.freeze()
         gc.set_threshold(GC_THRESHOLD)
         gc.enable()

@@ -68,6 +68,7 @@ def create(path: Path) -> Manifest:
         with tarfile.open(fileobj=output, mode="w") as archive:
             _add_member(archive, MANIFEST_MEMBER, json.dumps(asdict(manifest)).encode())
             _add_member(archive, SECRETS_MEMBER, secrets.encode())
+            # Anchors are checkpoints of the audit log's hash chain that are kept outside the database.
             if settings.ANCHOR_FILE.exists():
                 archive.add(settings.ANCHOR_FILE, ANCHORS_MEMBER)
             if settings.ANCHOR_KEY_FILE.exists():
@@ -90,6 +91,7 @@ def restore(path: Path) -> Manifest:
             dump = Path(temp_dir) / DUMP_MEMBER
             with _open_member(archive, DUMP_MEMBER, path) as member, dump.open("wb") as dump_file:
                 shutil.copyfileobj(member, dump_file)
+            # Convert the dump to an SQL script, so that psql can drop the old schema and load it in one transaction.
             _run_postgres_tool(
                 ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], connect=False
             )
@@ -119,6 +121,7 @@ def _disable_transaction_timeout(script: Path) -> None:
 def _replace_database(script: Path) -> None:
     """Drop the schema and run the SQL script in one transaction, retrying on deadlock."""
     command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
+    # Verbose errors include the SQLSTATE, by which a deadlock is recognised.
     command += ["--set=VERBOSITY=verbose", f"--command={RESET_SCHEMA_SQL}", f"--file={script}"]
     for attempt in range(1, MAX_RESTORE_ATTEMPTS + 1):
         try:

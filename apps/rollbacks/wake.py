@@ -35,7 +35,7 @@ class HintSender:
         self._thread: threading.Thread | None = None
 
     def enqueue(self, rollback_id: UUID) -> None:
-        """Queue a hint without blocking."""
+        """Queue a wake-up for the rollback without blocking, and start the sender thread if it is not running."""
         self.pending.put(rollback_id)
         with self._start_lock:
             if self._thread is None or not self._thread.is_alive():  # threads die on fork
@@ -47,7 +47,7 @@ class HintSender:
             rollback_id = self.pending.get()
             try:
                 was_sent = send_hint(rollback_id)
-                if not was_sent:
+                if not was_sent:  # the broker is unavailable; workers will find the queued rollbacks by polling
                     self._drop_pending()
             finally:
                 self.pending.task_done()
@@ -66,7 +66,7 @@ _priority_hints: ContextVar[list[UUID] | None] = ContextVar("priority_hints", de
 
 
 def wake_on_commit(rollback: Rollback) -> None:
-    """Send a hint for this rollback when the transaction commits."""
+    """After the commit, queue a task (a hint) so that a worker advances this rollback before its next poll."""
     hints = _priority_hints.get()
     if hints is not None:  # inside `prioritise_hints()`, which sends them
         hints.append(rollback.pk)
@@ -76,7 +76,7 @@ def wake_on_commit(rollback: Rollback) -> None:
 
 @contextmanager
 def prioritise_hints() -> Iterator[None]:
-    """Send the block's hints before its other on-commit callbacks, such as notifications."""
+    """Send the block's worker wake-ups (hints) before its other on-commit callbacks, such as notifications."""
     hints: list[UUID] = []
 
     def send() -> None:
@@ -92,7 +92,7 @@ def prioritise_hints() -> Iterator[None]:
 
 
 def send_hint(rollback_id: UUID) -> bool:
-    """Send a hint now and return whether the broker accepted it. An unavailable broker is not an error."""
+    """Ask a worker to advance the rollback now. Return False if the broker is unavailable, which is not an error."""
     try:
         current_app.send_task("apps.rollbacks.tasks.advance_rollback", args=[str(rollback_id)], retry=False)
     except (OperationalError, OSError) as error:
@@ -107,7 +107,7 @@ WAKEABLE_STATES = (RollbackState.RUNNING, RollbackState.CANCELLING)
 def on_webhook_received(sender: object, *, connection: Connection, **_: object) -> None:
     """Wake the runs whose plan uses this connection. Runs in the webhook delivery's transaction.
 
-    A run whose row is locked is already being advanced and will poll anyway, so it only gets the hint.
+    A run whose row is locked is already being advanced, so its `wake_at` is left alone. A worker is still notified.
     """
     runs = Rollback.objects.filter(organisation_id=connection.organisation_id, state__in=WAKEABLE_STATES)
     affected_runs = [run for run in runs.select_related("plan") if _uses_connection(run, connection)]

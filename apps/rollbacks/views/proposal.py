@@ -75,19 +75,21 @@ from apps.rollbacks.views.viewer_context import get_rollback_or_404
 def new_rollback(request: Request) -> HttpResponse:
     """The proposal form. A POST with `refresh` only renders it again, for the selected playbook and target."""
     incident = get_incident_or_404(request)
-    if "again" in request.GET:
+    if "again" in request.GET:  # the ID of an earlier run to propose again
         _prefill_from_run(request, incident)
     form = ProposalForm(request.POST, request.GET)
     data = clean_or_raise(form)
     kind = request.GET.get("kind") or data["kind"] or "rollback"
-    selection = select_environment(request, incident, request.path, incident=incident.pk, kind=kind)
-    may_propose(request.person, selection.environment).raise_if_denied()
-    incident = selection.focused_incident
+
+    environment_selection = select_environment(request, incident, request.path, incident=incident.pk, kind=kind)
+    may_propose(request.person, environment_selection.environment).raise_if_denied()
+    incident = environment_selection.focused_incident  # its `environment` is the selected one
+
     playbooks = list_available(incident, kind)
     playbook_form = PlaybookForm(incident, kind, playbooks, form.get_selection("playbook"))
-    selected = playbook_form.get_selected(playbooks)
-    if selected:
-        _drop_inherited_defaults(form, playbooks, selected.playbook)
+    playbook_option = playbook_form.get_selected(playbooks)
+    if playbook_option:
+        _drop_inherited_defaults(form, playbooks, playbook_option.playbook)
 
     is_submitted = request.method == "POST" and not form.is_refresh
     has_valid_playbook = bool(data["playbook"]) and playbook_form.is_valid()
@@ -95,18 +97,18 @@ def new_rollback(request: Request) -> HttpResponse:
         messages.error(
             request, "This playbook is no longer available, so no proposal was created. Select another playbook."
         )
-    elif is_submitted and selected:
+    elif is_submitted and playbook_option:
         try:
-            return _submit_proposal(request, form, selection, selected)
+            return _submit_proposal(request, form, environment_selection, playbook_option)
         except (InvalidInputError, ApplicationError) as error:
             messages.error(request, error.message)
     status = 422 if is_submitted else 200
     context = {
-        **_build_context(request, form, incident, selected),
+        **_build_context(request, form, incident, playbook_option),
         "playbook_form": playbook_form,
         "refresh_attributes": _build_refresh_attributes(),
-        "selection": selection,
-        "strip": build_header_context(selection.incident),
+        "selection": environment_selection,
+        "strip": build_header_context(environment_selection.incident),
     }
     return render(request, "rollbacks/new.html", context, status=status)
 
@@ -163,6 +165,7 @@ def _drop_inherited_defaults(form: ProposalForm, playbooks: PlaybookOptions, sel
 def _submit_proposal(
     request: Request, form: ProposalForm, selection: EnvironmentSelection, selected: PlaybookOption
 ) -> HttpResponse:
+    """Refresh the live release from the host, plan and store the proposal, and redirect to its page."""
     incident = selection.incident
     playbook, definition = selected
     environment = host_polling.poll_now(selection.environment)
@@ -192,33 +195,37 @@ def _build_context(
     kind = str(selected.definition.kind) if selected else request.GET.get("kind", "rollback")
     is_rollback = kind == "rollback"
     keeps_release = selected is not None and selected.definition.keeps_release
-    replaces_release = is_rollback and not keeps_release
+    rolls_back_release = is_rollback and not keeps_release
+
     targets = _list_targets(request, incident, is_rollback=is_rollback)
-    if keeps_release:
+    if keeps_release:  # the playbook leaves the live release in place, so there is no target to select
         targets = []
     requested_id = form.get_selection("target")
     target_id = resolve_deployment_id(requested_id) if requested_id else _get_default_target_id(targets, incident, kind)
     target = next((candidate.deployment for candidate in targets if str(candidate.deployment.pk) == target_id), None)
-    source = environment.rollback_source(target) if replaces_release else environment.live
-    reverted = get_reverted_changes(source, target)
+    current_release = environment.rollback_source(target) if rolls_back_release else environment.live
+    reverted = get_reverted_changes(current_release, target)
+
     inputs = form.read_inputs(selected.definition) if selected else {}
     schema_verdicts = {}
     if selected and is_rollback:
         schema_verdicts = _assess_schema_compatibility(targets, incident, selected.definition, inputs)
     schema_verdict = schema_verdicts.get(target_id)
+
     context: dict[str, object] = {
         "incident": incident,
         "kind": kind,
         "unavailable_playbooks": list_unavailable(incident, kind),
         "selected_playbook": selected,
         "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
-        "unstored_releases": list_unstored_releases(environment) if replaces_release else [],
+        "unstored_releases": list_unstored_releases(environment) if rolls_back_release else [],
         "selected_target_id": target_id,
         "versions_needing_reason": [candidate.deployment.version for candidate in targets if candidate.needs_reason],
         "reason": form.get_text("reason"),
         "schema_verdict": schema_verdict,
         "time_zone": timezone.get_current_timezone_name(),
         "unfinished_run": _find_unfinished_run(incident),
+        # An unsaved rollback stands in for the proposal, to find the run that it would have to wait for.
         "run_ahead": find_run_ahead(Rollback(environment=environment), timezone.now()),
         "maintenance_window": find_window(environment.live) if is_rollback else None,
     }
@@ -239,9 +246,10 @@ def _build_context(
 def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[candidates.Target]:
     """Return the selectable releases. The live one is among them only to undo a rollout in progress."""
     environment = incident.environment
-    before = incident.started_at if is_rollback else None
-    targets = candidates.list_targets(environment, before, visibility=get_release_visibility(request.person))
-    can_undo_rollout = is_rollback and environment.desired_id not in (None, environment.live_id)
+    issue_started_at = incident.started_at if is_rollback else None  # a rollback target should predate the issue
+    targets = candidates.list_targets(environment, issue_started_at, visibility=get_release_visibility(request.person))
+    is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
+    can_undo_rollout = is_rollback and is_rolling_out
     return [target for target in targets if can_undo_rollout or not target.is_live]
 
 
@@ -270,11 +278,12 @@ def _build_facts(
 def _assess_schema_compatibility(
     targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, object]
 ) -> dict[str, SchemaVerdict]:
-    """Return a schema verdict for each target, taking the playbook's database steps into account."""
+    """Return whether each target can run on the current database schema, given the playbook's database steps."""
     verdicts = {}
     assessments = assess_targets([target.deployment for target in targets], incident.environment.rollback_source())
     for target in targets:
         verdict = assessments[target.deployment.pk]
+        # Step conditions can depend on the migrations being reverted, so the steps differ between targets.
         applicable = filter_steps(definition, _build_facts(incident, inputs, verdict.migrations))
         verdicts[str(target.deployment.pk)] = replace(verdict, steps=predict_database_steps(applicable))
     return verdicts
@@ -288,7 +297,8 @@ def _get_default_target_id(targets: list[candidates.Target], incident: Incident,
             is_default = target.is_eligible
         else:
             is_newer = live is None or target.deployment.deployed_at > live.deployed_at
-            is_default = is_newer and target.verdict is None and not target.is_stuck
+            is_ruled_out = target.verdict is not None  # it was rolled back or marked bad
+            is_default = is_newer and not is_ruled_out and not target.is_stuck
         if is_default:
             return str(target.deployment.pk)
     return ""
@@ -305,6 +315,8 @@ def _preview_approval(
     """Return who will have to approve at this severity, under which rule, and within how many minutes."""
     revision_number = playbook.published.number if playbook.published else 0
     policy_decision = predict_start_policy(incident, definition, revision_number, inputs, reverted)
+    # The explanation starts with the approvers, which the page shows separately.
+    _approvers, _, rule_explanation = policy_decision.explanation.partition(": ")
     # Never saved. The page uses it to show who could not be reached.
     approval_request = ApprovalRequest(
         organisation_id=incident.organisation_id,
@@ -319,14 +331,17 @@ def _preview_approval(
         "pending_requests": [] if policy_decision.needs_no_approval else [approval_request],
         "slot_roles": expand_slots(policy_decision.required_approvers),
         "approvers": describe_requirement(policy_decision.required_approvers, get_role_names(incident.organisation_id)),
-        "explanation": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
+        "explanation": rule_explanation,
         "due_minutes": policy_decision.due_minutes,
         "expires_minutes": policy_decision.expires_minutes,
     }
 
 
 def _list_conflicting_reservations(definition: Definition, incident: Incident, request: Request) -> list[Reservation]:
-    """Return other people's reservations of the incident's environment, or of one named in a step."""
+    """Return other people's reservations of the environments that the playbook would use.
+
+    Those are the incident's environment, and any whose name or kind is in a step's name, as in "Test in staging".
+    """
     step_name_words = {word for step in definition.steps for word in step.name.casefold().split()}
     environments = Environment.objects.visible_to(request.person).active().filter(service_id=incident.service_id)
     required_environments = []

@@ -88,12 +88,13 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 
 def build_shared_context(rollback: Rollback) -> dict[str, Any]:
-    """Return the context for all viewers who may see internal details."""
+    """Return the parts of the run page's context that are the same for every viewer with internal access."""
     now = timezone.now()
     plan = load_plan(rollback)
     steps = list(rollback.steps.prefetch_related("attempts"))
-    suspect = rollback.previous if rollback.kind == "rollback" else None
+    suspect = rollback.previous if rollback.kind == "rollback" else None  # the release that is being rolled back
     approval_card = build_card(rollback.approval_request)
+    role_labels = approval_card["names"]
     health = build_chart(focus_on(rollback.incident, rollback.environment), suspect, now)
     active_toggles = list_active_toggles(rollback, plan, steps)
     changes_release = makes_target_live(rollback)
@@ -101,7 +102,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     blockers = _find_blockers(rollback, steps)
     recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blockers.reason)
     is_awaiting_votes = rollback.approval_request.state == ApprovalState.OPEN
-    step_rows = build_step_rows(rollback, steps, plan, approval_card["names"], load_step_jobs(plan, steps))
+    step_rows = build_step_rows(rollback, steps, plan, role_labels, load_step_jobs(plan, steps))
     reproposal = find_reproposal(rollback, plan)
     return {
         "rollback": rollback,
@@ -138,7 +139,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "step_approval_cards": _list_step_approval_cards(rollback, steps),
         "checklists": _get_checklists(rollback),
         "now": now,
-        **_build_plan_context(rollback, plan, steps, approval_card["names"], changes_release=changes_release),
+        **_build_plan_context(rollback, plan, steps, role_labels, changes_release=changes_release),
         "alternatives": list_alternatives(
             rollback, plan, health, estimate_duration(steps), recovery_at, changes_release=changes_release
         ),
@@ -156,12 +157,14 @@ class Blockers(NamedTuple):
 
 
 def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
+    """Return why the run cannot advance, such as a freeze or no worker, with the page context that shows it."""
     freezes = _list_freezes(rollback)
     worker_count = count_live_workers()
     frozen_steps = []
     if rollback.state not in FINAL_STATES:
         frozen_steps = list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
-    membership = find_membership(rollback)  # in a coordinated rollback
+    # In a coordinated rollback, the run also waits for its stage, and for a freeze on any other member.
+    membership = find_membership(rollback)
     is_sibling_frozen = membership is not None and membership.is_sibling_frozen
     is_frozen = bool(freezes or frozen_steps or is_sibling_frozen)
     blocker = describe_blocker(steps, frozen=is_frozen, worker_count=worker_count)
@@ -172,9 +175,9 @@ def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
 
 
 def _get_checklists(rollback: Rollback) -> QuerySet[Checklist]:
-    """Return the checklists of the runs in this environment and, if it is the primary one, the incident's own."""
+    """Return the incident's checklists for runs in this environment and, in its primary one, those without a run."""
     survivor = rollback.incident.merged_into
-    if survivor:  # the merge moved the run's checklists
+    if survivor:  # the incident was merged into this one, which took over the run's checklists
         checklists = survivor.checklists.filter(rollback_id=rollback.pk)
     else:
         runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
@@ -193,7 +196,9 @@ def _build_plan_context(
     *,
     changes_release: bool,
 ) -> dict[str, object]:
+    """Return the context that presents the plan to approvers, including whether it is out of date."""
     is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
+    # Set if the target was rolled back or marked bad after planning, so that the plan can no longer be approved.
     new_verdict = describe_new_verdict(rollback) if is_pending else ""
     return {
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]],
@@ -218,6 +223,7 @@ def _build_source_context(
     rollback: Rollback, plan: PlanDocument, health: ChartData, *, changes_release: bool
 ) -> dict[str, object]:
     """Return the context for the release that was live when the rollback was planned."""
+    # `changes_release` means that the run certainly replaces it. A build or a manual step only might.
     may_change_release = changes_release or any(can_change_release(spec) for spec in plan["steps"])
     keeps_release = not may_change_release
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
@@ -227,12 +233,16 @@ def _build_source_context(
 
 
 def _get_source_label(rollback: Rollback, *, changes_release: bool, keeps_release: bool) -> str:
-    """Label the release that was live at planning. If neither flag is set, the run may or may not replace it."""
+    """Return the label of the release that was live when the run was planned.
+
+    `changes_release` and `keeps_release` are both False if the effect is uncertain, as with a manual step.
+    """
     if not changes_release:
         return "Stays live" if keeps_release else "Live at planning time"
     if rollback.approved_at is not None:
         return "From"
     environment = rollback.environment
+    # The run may roll back from a release that is still being rolled out (`desired`), and not from the live one.
     is_rolling_out = environment.desired_id and environment.desired_id == rollback.previous_id
     if is_rolling_out:
         return "From (rollout stuck)" if environment.stuck_reason else "From (rolling out)"
@@ -250,7 +260,7 @@ FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
 def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
-    """Return the RTO progress bar's context: elapsed time, the deadline and the playbook's target."""
+    """Return the context of the bar ("rail") that shows elapsed time against the recovery time objective."""
     recovery_at = get_recovered_at(rollback.incident)
     deadline = get_recovery_deadline(rollback.incident)
     ended_at = recovery_at or rollback.incident.resolved_at
@@ -272,16 +282,18 @@ def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
 
 
 def is_relevant_event(event: Event, key: str) -> bool:
-    """Return True if the event affects this rollback's page: any event of its incident, a freeze or a release mark."""
+    """Return True if the event affects the page of the rollback whose ID is `key`.
+
+    That is any event of its incident, any freeze, and any release being marked good or bad.
+    """
     if event.subject_kind == "freeze" or event.kind in (MARKED_GOOD.name, MARKED_UNFIT.name):
         return True
     return event.incident_id is not None and _get_incident_id(key) == str(event.incident_id)
 
 
 def render_fragments(key: str, audience: str) -> str:
-    """Render the page's partials for the stream and for polling."""
-    # Read the sequence number first, so that the content is never older than the cursor that triggers each viewer's
-    # reload.
+    """Render the partials of the rollback whose ID is `key`, for the viewers who share the visibility `audience`."""
+    # Read the latest event's sequence number first, so that the content includes every event up to that cursor.
     cursor = stream.get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
     rollback = with_page_relations(Rollback.objects.all()).get(pk=key)
     incident_url = get_label(rollback.incident, get_audience_visibility(audience)).url
@@ -293,7 +305,7 @@ _incident_id_cache: dict[str, str] = {}
 
 
 def _get_incident_id(rollback_id: str) -> str:
-    """Cached, because a rollback's incident never changes."""
+    """Return the ID of the rollback's incident. It never changes, so it is cached."""
     if rollback_id not in _incident_id_cache:
         _incident_id_cache[rollback_id] = str(
             Rollback.objects.values_list("incident_id", flat=True).get(pk=rollback_id)
@@ -338,7 +350,7 @@ def _list_freezes(rollback: Rollback) -> list[Freeze]:
 
 
 def _get_active_pin(rollback: Rollback) -> Pin | None:
-    """Return the production pin created by this rollback if it is still active, or None."""
+    """Return the pin that still keeps production on this rollback's target, or None."""
     if rollback.state != RollbackState.SUCCEEDED or rollback.kind != "rollback":
         return None
     pins = Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None)
@@ -346,7 +358,7 @@ def _get_active_pin(rollback: Rollback) -> Pin | None:
 
 
 def _format_change_counts(changes: list[Change]) -> str:
-    """Return the number of steps per effect."""
+    """Return a count of the steps for each kind of effect, leaving out those that changed nothing."""
     groups = group_by_effect(changes)
     counts = [f"{len(group)} {effect.label.lower()}" for effect, group in groups if effect != Effect.UNCHANGED]
     return " · ".join(counts) or "no changes made"
@@ -366,7 +378,7 @@ def _format_status_summary(
         return f"Step {waiting_step_row.position} is waiting for approval: {waiting_step_row.name}."
     current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
     is_progressing = current_step is not None and _is_progressing(current_step)
-    if blocker and not is_progressing:
+    if blocker and not is_progressing:  # while a step is still progressing, report that instead
         return blocker
     activity = f"{current_step.name}." if current_step else "Starting the next step."
     progress = _describe_rollout(rollback, current_step, traffic_steps) or activity
@@ -412,7 +424,7 @@ def _describe_error_trend(health: ChartData) -> str:
 
 
 def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
-    """Return how many locations serve the target, once a step that switches traffic has readings."""
+    """Return how many of the checked endpoints serve the target, or None if no traffic step has checked any yet."""
     for step in traffic_steps:
         verified, total = count_verified(step)
         if total:

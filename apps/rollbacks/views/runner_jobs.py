@@ -39,6 +39,7 @@ def job_output(request: Request, pk: UUID, position: int) -> HttpResponse:
 
 
 def _load_jobs(plan: PlanDocument, steps: Sequence[Step], position: int) -> StepJobs:
+    """Return the runner jobs of the step at `position`, which may have none. Raises Http404 for an unknown step."""
     step = next((step for step in steps if step.position == position), None)
     if step is None:
         raise Http404

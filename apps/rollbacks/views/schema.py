@@ -34,6 +34,7 @@ class ExemptionForm(forms.Form):
     reason = forms.CharField(label="Reason", max_length=MAX_REASON_LENGTH)
 
     def __init__(self, environment: Environment, report: SchemaReport, data: QueryDict | None = None) -> None:
+        """Offer the exemptions that would change the schema report, such as "v1.2 does not use this column"."""
         super().__init__(data)
         self.target = report.target
         self.statements = _list_statements(environment, report)
@@ -41,7 +42,7 @@ class ExemptionForm(forms.Form):
         if len(choices) > 1:  # preselect nothing, because the first choice may exempt a whole table
             choices.insert(0, ("", "Select an exemption"))
         self.fields["statement"] = forms.ChoiceField(label="Exemption", choices=choices)
-        if not report.changes:
+        if not report.changes:  # the choice of releases applies only to an exemption for a schema change
             del self.fields["all_releases"]
 
     def build_request(self) -> exemptions.ExemptionRequest:

@@ -89,12 +89,14 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
 def _render_page(
     request: Request, rollback: Rollback, step: Step, error: InvalidInputError | None = None
 ) -> HttpResponse:
-    choices = list_options(rollback, step, request.person)
+    """Render the page on which an operator decides what to do about a step. `error` is from the submitted form."""
+    options = list_options(rollback, step, request.person)
     submitted = clean_or_raise(StepDecisionForm(request.POST))
-    available_choices = [choice for choice in choices if not choice.why_not]
-    available = [choice.name for choice in available_choices]
-    suggested = next((choice.name for choice in available_choices if choice.is_suggested), "")
-    requested = submitted["choice"] or request.GET.get("choice", "")
+    enabled_options = [option for option in options if not option.why_not]
+    suggested_name = next((option.name for option in enabled_options if option.is_suggested), "")
+    requested_name = submitted["choice"] or request.GET.get("choice", "")
+    is_choice_made = any(option.name == requested_name for option in enabled_options)
+
     steps = list(rollback.steps.prefetch_related("attempts"))
     plan = load_plan(rollback)
     rows = []
@@ -123,10 +125,10 @@ def _render_page(
         "step_spec": load_planned_steps(rollback)[step.position].spec,
         "fallback": find_fallback(rollback, plan, steps),
         "support": get_support_url(step),
-        "options": choices,
-        "selected_option": requested if requested in available else suggested,
-        "has_options": bool(available),
-        "is_choice_made": requested in available,
+        "options": options,
+        "selected_option": requested_name if is_choice_made else suggested_name,
+        "has_options": bool(enabled_options),
+        "is_choice_made": is_choice_made,
         "submitted": submitted,
         "error": error,
         "operators": list_operators(rollback),
@@ -140,7 +142,7 @@ def _render_page(
 
 
 def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, object]:
-    """Return the stored and live readings. Call outside a transaction."""
+    """Return what the provider reported about the step, during the run and now. Call outside a transaction."""
     readings = [*diagnosis.list_stored_readings(rollback, step), *diagnosis.fetch_readings(rollback, step)]
     return {
         "rollback": rollback,

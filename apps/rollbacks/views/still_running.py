@@ -30,7 +30,10 @@ from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
 
 @require_GET
 def roll_back_environment(request: Request, environment: UUID) -> HttpResponse:
-    """Redirect to the environment's unfinished run, to a proposal in an open incident, or to the declaration form."""
+    """Start rolling back an environment that still runs a release which was rolled back elsewhere.
+
+    Redirects to its unfinished run, else to a proposal in an open incident, else to the form for declaring one.
+    """
     environments = still_running.annotate_rollback_origin(Environment.objects.visible_to(request.person))
     selected = get_object_or_404(environments.select_related("service", "live"), pk=environment)
     may_propose(request.person, selected).raise_if_denied()
@@ -39,6 +42,8 @@ def roll_back_environment(request: Request, environment: UUID) -> HttpResponse:
     )
     if run := unfinished.order_by("proposed_at").first():
         return redirect("rollbacks:detail", run.pk)
+
+    # `origin` describes the other environment's rollback of this release.
     origin = still_running.get_rollback_origin(selected, get_internal_visibility(request.person))
     if incident := _find_incident(selected, origin, request.person):
         return redirect(f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={selected.pk}")
@@ -60,9 +65,9 @@ def run_warnings_fragment(request: Request, pk: UUID) -> HttpResponse:
 
 
 def build_context(subject: Incident | Rollback, person: Person) -> dict[str, object]:
-    """Return the warnings about releases that the run or the incident's runs rolled back.
+    """Return warnings about environments that still run a release which this run or incident rolled back elsewhere.
 
-    An open incident shows every warning of its services, since a rollback may have been made outside the portal.
+    An open incident shows every such warning for its services, since a rollback may have been made outside the portal.
     """
     if isinstance(subject, Rollback):
         selection = _rolled_back_to([subject.target_id])
@@ -88,18 +93,19 @@ def _rolled_back_to(targets: Iterable[UUID]) -> Q:
 
 
 def _find_incident(environment: Environment, origin: RollbackOrigin | None, person: Person) -> Incident | None:
-    """Return the open incident of the original rollback if the person can propose in it, else the environment's own.
+    """Return the open incident in which to propose rolling back `environment`, or None.
 
-    A rollback made outside the portal belongs to the open incident of the environment in which it was made.
+    `origin` is another environment's rollback of the same release. Its incident is preferred, if it already affects
+    `environment` or the person may lead it. Otherwise, use the latest incident that affects `environment`.
     """
     active = Incident.objects.visible_to(person).active().order_by("-declared_at")
     own_incidents = list(active.affecting(environment))
-    if origin and origin.environment_id:
+    if origin and origin.environment_id:  # the ID is missing if the viewer cannot see that environment
         runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
         run = runs.select_related("incident").order_by("-proposed_at").first()
         if run:
             candidates = active.filter(pk=run.incident.merged_into_id or run.incident_id)
-        else:
+        else:  # the rollback was made outside the portal
             candidates = active.affecting(origin.environment_id)
         original = candidates.first()
         if original and (original in own_incidents or may_lead(person, original)):
@@ -108,8 +114,10 @@ def _find_incident(environment: Environment, origin: RollbackOrigin | None, pers
 
 
 def _get_declaration_values(environment: Environment, origin: RollbackOrigin | None) -> dict[str, object]:
+    """Return initial values for declaring an incident about a live release that was rolled back elsewhere."""
     if origin is None:
         return {"environment": environment.pk}
+    # The other environment is named only if the viewer can see it.
     location = f"in {origin.environment_name} by {origin.rolled_back_by}" if origin.environment_id else "elsewhere"
     return {
         "environment": environment.pk,

@@ -51,25 +51,28 @@ def build_ballot(
     person = request.person
     approval_request = rollback.approval_request
     now = timezone.now()
-    permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
-    role_slug = approver_slot[1] if approver_slot else ""
+    permission, assignment = approvals.resolve_voter_slot(person, approval_request, now=now)
+    role_slug = assignment.role if assignment else ""  # the role in which the viewer would vote
     needs_no_approver = self_approval.needs_no_approvers(approval_request)
-    if needs_no_approver:
+    if needs_no_approver:  # the button then starts the run instead of casting a vote
         permission = self_approval.may_start(person, approval_request, now=now)
+
     required_count = len(approval_request.slots.all())
     votes = approval_request.votes.all()
     approval_count = sum(vote.decision == "approve" for vote in votes)
-    is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
-    is_open = approval_request.state == ApprovalState.OPEN
+    run_awaits_approval = rollback.state == RollbackState.AWAITING_APPROVAL
+    is_request_open = approval_request.state == ApprovalState.OPEN
     is_requester = person.pk == rollback.requester_id
-    can_vote = bool(permission) and is_pending
-    has_voted = is_open and any(vote.person_id == person.pk for vote in votes)
+    can_vote = bool(permission) and run_awaits_approval
+    has_voted = is_request_open and any(vote.person_id == person.pk for vote in votes)
+
+    # The voter may have to type a confirmation, accept risks or authenticate again.
     recently_authenticated = has_recent_sign_in(request)
     needs_input = bool(approval_request.confirm or approval_request.risks or not recently_authenticated)
     return {
         "can_vote": can_vote,
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
-        "is_requester": is_requester and is_pending,
+        "is_requester": is_requester and run_awaits_approval,
         "needs_no_approver": needs_no_approver,
         "role": card["names"].get(role_slug, role_slug),
         "vote_number": approval_count + 1,
@@ -81,7 +84,7 @@ def build_ballot(
         "action_label": build_run_title(rollback, plan).short,
         "has_voted": has_voted,
         "break_glass_allowed": person.organisation.break_glass_allowed,
-        "may_work_alone": is_requester and is_open and may_work_alone(person),
+        "may_work_alone": is_requester and is_request_open and may_work_alone(person),
     }
 
 
@@ -101,14 +104,14 @@ def get_available_actions(
     permission = permissions.may_operate(person, rollback)
     if not permission:
         return {"denial_reason": permission.reason if rollback.state in ACTIVE_STATES else ""}
-    if rollback.group_id:
+    if rollback.group_id:  # a member of a coordinated rollback is controlled through its group
         return {"denial_reason": ""} if rollback.finished_at else _get_member_actions(rollback.group_id, person)
     cancel_permission = permissions.can_cancel(rollback)
     approval_expired = paused_runs.is_approval_expired(rollback)
-    awaits_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
+    awaits_resume_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
     if approval_expired:
         resume_notice = APPROVAL_EXPIRED_MESSAGE
-    elif awaits_approval:
+    elif awaits_resume_approval:
         resume_notice = RESUME_APPROVAL_MESSAGE
     else:
         resume_notice = ""
@@ -123,7 +126,7 @@ def get_available_actions(
             denial_reason = cancel_permission.reason
     return {
         "pause": bool(permissions.can_pause(rollback)),
-        "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
+        "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_resume_approval,
         "replan": approval_expired and bool(permissions.may_propose(person, rollback)),
         "resume_notice": resume_notice,
         "cancel": bool(cancel_permission),
@@ -154,12 +157,12 @@ def build_cancel_dialog(
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         title = "Withdraw this request?"
         return {"url": url, "title": title, "lead": NOTHING_SENT_MESSAGE, "points": [], "keep": "Keep request"}
-    points = [
+    step_outcomes = [
         {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
         for step in steps
     ]
     lead = f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:"
-    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": points, "keep": "Keep running"}
+    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": step_outcomes, "keep": "Keep running"}
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
@@ -219,6 +222,7 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     current_step = find_current_step(rollback, steps, active_toggles)
     has_requested_approval = any(step.agreement == StepApprovalState.ASKED for step in steps)
+    # Skip the query unless a request can be open: a step's own approval, or an operator's decision about a step.
     may_await_approval = has_requested_approval or rollback.state == RollbackState.NEEDS_OPERATOR
     step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
     return {
@@ -237,7 +241,7 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
     shared_context = build_shared_context(rollback)
     submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
     cards = [shared_context["approval_card"], *shared_context["step_approval_cards"]]
-    strip = build_run_header_context(rollback.incident, get_visibility(request.person))
+    header = build_run_header_context(rollback.incident, get_visibility(request.person))
     return {
         **shared_context,
         "step_options": _list_step_options(rollback, shared_context["current_step"], request.person),
@@ -252,6 +256,6 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
             "confirm": submitted.get("confirm", "") if submitted else "",
             "note": submitted.get("note", "") if submitted else "",
         },
-        "strip": strip,
-        "incident_url": strip["incident_url"],
+        "strip": header,
+        "incident_url": header["incident_url"],
     }
