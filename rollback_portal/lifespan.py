@@ -55,7 +55,10 @@ async def handle_lifespan(
 
 
 def _get_startup_error() -> str:
-    """Return why this process must not start, if anything. If Postgres is down, `/readyz` checks keys later."""
+    """Return an error if this process's secret keys differ from those registered in the database, otherwise "".
+
+    If Postgres is down, the process starts anyway and `/readyz` compares the keys later.
+    """
     try:
         known_keys.register_keys(check_instance=True)
     except known_keys.KeyMismatchError as keys_error:

@@ -108,10 +108,15 @@ def build_section_tabs(person: Person, path: str) -> list[NavLink]:
 
 
 def may_open(viewer: Principal, page: MenuItem) -> bool:
-    """Return whether the page is in the viewer's menu."""
+    """Return whether the page is in the viewer's menu.
+
+    Every page needs SEE_INTERNAL for at least one service or environment. Some pages need a further permission.
+    """
     if not may_in_any_scope(viewer, SEE_INTERNAL):
         return False
-    return page.permission == SEE_INTERNAL or page.permission in get_permissions(viewer)
+    if page.permission == SEE_INTERNAL:
+        return True
+    return page.permission in get_permissions(viewer)
 
 
 def find_section(path: str) -> str:

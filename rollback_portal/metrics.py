@@ -86,7 +86,7 @@ class PortalCollector(Collector):
 
         is_database_up = report.database != "down"
         database_metrics: list[Metric] = []
-        if report.engine:
+        if report.engine:  # set only if the database is reachable, migrated and has this process's keys
             yield from _collect_engine_gauges(report.engine)
             try:
                 database_metrics = list(_collect_database_metrics())
@@ -130,7 +130,7 @@ def _collect_database_metrics() -> Iterator[Metric]:
         label="kind",
         since="requested_at",
         now=now,
-        parent_field="joint_id",
+        parent_field="joint_id",  # requests that are decided together count once
     )
     due_notifications = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
     yield from _collect_backlog_gauges(
@@ -164,6 +164,7 @@ def _collect_probe_gauges(now: datetime) -> Iterator[Metric]:
 
 
 def _collect_audit_log_and_backup_gauges(now: datetime) -> Iterator[Metric]:
+    # An entry is anchored once a signed checkpoint on disk covers it. "record" in metric names means the audit log.
     with suppress(OSError):  # omit the metric if the anchor file is unreadable; `doctor` reports that
         unanchored_since = writer.find_oldest_unanchored_at()
         yield _build_age_gauge(
@@ -192,6 +193,7 @@ def _build_runner_gauge(now: datetime) -> Metric:
 def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
     """Yield each active environment's readiness state and the age of its last check.
 
+    Readiness is whether the environment could be rolled back now.
     Every state has a series, so that a query can select one state without handling absent series.
     """
     labels = ["organisation", "service", "environment", "production"]
@@ -216,9 +218,12 @@ def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
 
 
 def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
-    """Return the count and oldest age of unfinished rollbacks by state. A coordinated one counts once per state."""
+    """Return the count and oldest age of unfinished rollbacks by state.
+
+    A coordinated rollback is a group of runs that start in numbered stages. It counts once per state.
+    """
     runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
-    # Members of a started coordinated rollback that wait for an earlier stage are not a backlog.
+    # Once a group has started (stage > 0), runs that wait for their own stage are not a backlog.
     runs = runs.exclude(group__current_stage__gt=0, group__current_stage__lt=F("group_stage"))
     stage_starts = Event.objects.filter(
         incident=OuterRef("incident"),

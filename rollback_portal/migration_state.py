@@ -39,7 +39,7 @@ class LazyStateApps(StateApps):
         self._unrendered.update({(state.app_label, state.name_lower): state for state in model_states})
 
     def get_model(self, app_label: str, model_name: str | None = None, require_ready: bool = True) -> type[Model]:
-        """Render and return one model."""
+        """Return a historical model, building its class from the migration state on first use."""
         if model_name is None:
             app_label, model_name = app_label.split(".")
         self._render([(app_label, model_name.lower())])
@@ -65,7 +65,7 @@ class LazyStateApps(StateApps):
         return [model for config in configs for model in config.get_models(include_auto_created, include_swapped)]
 
     def _render(self, keys: Iterable[ModelKey]) -> None:
-        """Render these models, then the targets of their unresolved references."""
+        """Build the classes of these models from their migration state, then those of the models they refer to."""
         while True:
             states = []
             for key in list(keys):  # a copy, because `keys` may iterate over `_unrendered`
@@ -86,7 +86,7 @@ class LazyProjectState(ProjectState):
         return LazyStateApps(self.real_apps, {key: state.clone() for key, state in self.models.items()})
 
     def clone(self) -> LazyProjectState:
-        """Return a copy that shares the registry until either state changes."""
+        """Return a copy that shares the rendered model registry (`apps`) until either state changes."""
         model_states = {key: state.clone() for key, state in self.models.items()}
         clone = LazyProjectState(model_states, self.real_apps)
         if "apps" in vars(self):  # the cached registry has been built

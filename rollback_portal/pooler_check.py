@@ -69,6 +69,7 @@ def diagnose_sessions(
 def open_raw_connection(alias: str) -> psycopg.Connection[TupleRow]:
     """Open an autocommit connection that Django does not manage."""
     options = connections[alias].get_connection_params()
+    # Drop Django's type adapters and cursor class, to get a plain psycopg connection.
     connect_options = {name: value for name, value in options.items() if name not in ("context", "cursor_factory")}
     return psycopg.connect(**connect_options, autocommit=True)
 

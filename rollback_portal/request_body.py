@@ -95,11 +95,11 @@ def _is_multipart(scope: Message) -> bool:
 
 
 def _resolve_limit(scope: Message) -> int | None:
-    """Return the higher size limit that this request qualifies for, or None for the default."""
-    request = ASGIRequest(scope, BytesIO())
+    """Return the higher body size limit of a signed-in upload, a webhook or a runner request, or else None."""
+    request = ASGIRequest(scope, BytesIO())  # without its body, which is still being received
     try:
         if _is_multipart(scope) and is_authenticated(request):
             return int(settings.LARGEST_UPLOAD)
         return webhooks.get_request_limit(request) or runner_protocol.get_request_limit(request)
     finally:
-        connections.close_all()
+        connections.close_all()  # this thread is outside Django's request cycle, which would normally do this

@@ -45,7 +45,7 @@ class ThreadPoolHandler(ASGIHandler):
         super().load_middleware(is_async=False)
 
     async def get_response_async(self, request: HttpRequest) -> HttpResponseBase:
-        """Run Django's synchronous `get_response()` in a pool thread."""
+        """Run Django's synchronous `get_response()` in a thread. Remote job runners and users have separate pools."""
         pool = self.runner_pool if is_runner_path(request.path_info) else self.user_pool
         run_in_pool = sync_to_async(_get_response, thread_sensitive=False, executor=pool)
         return await run_in_pool(self.get_response, request)
@@ -67,7 +67,8 @@ class ThreadPoolHandler(ASGIHandler):
 
         scope = {**scope, "path": with_base_path(path)}  # a proxy may have stripped the base path
         if path in (READINESS_PATH, METRICS_PATH):
-            # Probes and scrapes address one process by IP, and neither response depends on the host or a session.
+            # Probes and scrapes address one process by IP, which ALLOWED_HOSTS would reject, so replace the host.
+            # Neither response depends on the host or a session, so keep only the headers that they need.
             headers = [(name, value) for name, value in scope["headers"] if name in MONITORING_HEADERS]
             scope["headers"] = [(b"host", b"localhost"), *headers]
         limited_receive: Any = LimitedReceiver(scope, receive)  # its messages are plain dicts
@@ -80,6 +81,7 @@ def _get_response(handler: Callable[[HttpRequest], HttpResponseBase], request: H
         response = handler(request)
     finally:
         connections.close_all()
+    # A 5xx from the readiness probe reports "not ready", so it does not count as a server error.
     if response.status_code >= 500 and without_base_path(request.path_info) != READINESS_PATH:
         SERVER_ERRORS.inc()
     return response

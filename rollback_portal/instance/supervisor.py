@@ -105,10 +105,13 @@ class Supervisor:
         self._spawn(supervised)
 
     def _spawn(self, supervised: SupervisedChild) -> None:
+        """Start the child's process, reset its restart and liveness state, and write its PID file."""
         child = supervised.child
-        if child.sockets and not child.sockets.exists():  # many systems clean up their temp directory
-            privileges.make_private_dir(child.sockets, child.runner)
-        runs_as_other_user = child.runner.uid is not None
+        os_user = child.runner
+        socket_dir = child.sockets
+        if socket_dir and not socket_dir.exists():  # many systems clean up their temp directory
+            privileges.make_private_dir(socket_dir, os_user)
+        runs_as_other_user = os_user.uid is not None
         working_dir = "/" if runs_as_other_user else ROOT  # another user may have no access to ROOT
         with supervised.log.open() as log, self._open_stdout(child) as output:
             supervised.process = subprocess.Popen(
@@ -120,7 +123,7 @@ class Supervisor:
                 stderr=log,
                 start_new_session=True,  # only we get Ctrl-C, so we control the stop order
                 preexec_fn=processes.build_parent_death_hook(child.parent_death_signal),
-                **child.runner.get_popen_kwargs(),
+                **os_user.get_popen_kwargs(),
             )
         supervised.started_at = time.monotonic()
         supervised.restart_at = None
@@ -129,6 +132,7 @@ class Supervisor:
 
     @contextlib.contextmanager
     def _open_stdout(self, child: ChildSpec) -> Iterator[int | None]:
+        """Yield a file descriptor for the child's output file, or None if its output goes to the log."""
         if child.output is None:
             yield None
             return
@@ -181,7 +185,7 @@ class Supervisor:
         """Call `is_ready`, allowing a stop signal to interrupt a slow check."""
         if self._stop_requests:
             raise StopRequestedError
-        self._interruptible = True
+        self._interruptible = True  # makes the signal handler raise StopRequestedError
         try:
             return is_ready()
         finally:
@@ -277,7 +281,11 @@ class Supervisor:
             processes.delete_pid_file(self._data_dir.run, name)
 
     def _stop_stage(self, members: list[SupervisedChild], timeout: float) -> None:
-        """Send each member its stop signals in turn, waiting `timeout` after the first and 1s after the others."""
+        """Stop the children by escalating through their stop signals, such as SIGTERM and then SIGKILL.
+
+        Waits `timeout` seconds after the first signal and 1s after the others. A child with fewer signals than the
+        others gets its last one again.
+        """
         signal_count = max((len(member.child.stop_signals) for member in members), default=0)
         for attempt in range(signal_count):
             for member in members:

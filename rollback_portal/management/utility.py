@@ -11,7 +11,7 @@ class PortalUtility(ManagementUtility):
     """Runs `warm_up()` before the project's own commands, but not for their help text."""
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
-        """Return the command, after preloading what it would otherwise load lazily inside a transaction."""
+        """Return the command. For the project's own, preload slow imports so that they do not prolong a transaction."""
         command = super().fetch_command(subcommand)
         app_name = get_commands()[subcommand]
         is_project_command = app_name.startswith(("apps.", "rollback_portal"))

@@ -66,9 +66,10 @@ def get_user_name() -> str:
 
 def _list_directories_to_test(state_directory: Path) -> list[Path]:
     """Return the directories that the runner writes its state to."""
-    if not state_directory.exists():  # enrolment will create it
+    if not state_directory.exists():  # the runner creates it when it enrols, so test where it would be created
         nearest_ancestor = next(parent for parent in state_directory.parents if parent.exists())
         return [nearest_ancestor]
+    # Jobs write to journal/ and to targets/<job kind>/<target name>/.
     candidates = [*state_directory.glob("journal"), *state_directory.glob("targets/*/*")]
     subdirectories = [path for path in candidates if path.is_dir()]
     return [state_directory, *subdirectories]

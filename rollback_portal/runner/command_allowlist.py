@@ -94,7 +94,7 @@ class Command:
         return argv
 
     def classify_exit(self, argv: Sequence[str], exit_code: int, output: str) -> ExitClassification:
-        """Return what an exit means, and an explanation. Reads the scripts that `argv` names."""
+        """Classify the command's exit code and output. For psql, also reads the SQL scripts that `argv` names."""
         # psql exits with 1 on its own fatal error and 3 on a script error. Both normally roll the transaction back.
         is_psql_failure = self.tool.name == "psql" and exit_code in (1, 3)
         if is_psql_failure and psql_scripts.may_commit_partially(argv, self.directory):
@@ -130,17 +130,17 @@ class CommandGroup:
     def validate_call(self, name: str, arguments: Mapping[str, object]) -> None:
         """Raise JobRejectedError unless the command and its backup command may run with these arguments."""
         command = self.get_command(name)
-        command.build_argv(arguments)
-        if command.backup_command:
+        command.build_argv(arguments)  # called only for its validation
+        if command.backup_command:  # it runs first, and takes no arguments
             self.get_command(command.backup_command).build_argv({})
 
     def summarise(self, name: str) -> CommandSummary:
         """Return the summary of a command. Raises JobRejectedError."""
         command = self.get_command(name)
-        # The fingerprint covers all that affects a run: the backup command, the command and the secrets' sources.
+        # Plans store a fingerprint of this command, the backup command that runs before it and their secrets' sources.
         # Titles are blanked, so that editing one does not invalidate a plan.
-        steps = [self.commands[step_name] for step_name in (command.backup_command, name) if step_name]
-        definitions = [{**vars(step), "title": "", "tool": step.tool.name} for step in steps]
+        executed = [self.commands[command_name] for command_name in (command.backup_command, name) if command_name]
+        definitions = [{**vars(entry), "title": "", "tool": entry.tool.name} for entry in executed]
         canonical_json = json.dumps([definitions, self.secret_sources], sort_keys=True)
         fingerprint = hashlib.sha256(canonical_json.encode()).hexdigest()[:FINGERPRINT_LENGTH]
         return CommandSummary(
@@ -158,7 +158,7 @@ def parse_group(table: Table) -> CommandGroup:
     command_tables = table.values.get("commands", {})
     if not isinstance(command_tables, Mapping):
         raise table.build_error("commands", "a table of commands")
-    fixed_variables = table.get_mapping("set")
+    fixed_variables = table.get_mapping("set")  # environment variables with literal values
     variables = tuple(sorted(f"{name}={value}" for name, value in fixed_variables.items()))
     directory = table.get_text("directory", "")
 
@@ -172,6 +172,7 @@ def parse_group(table: Table) -> CommandGroup:
                 f"Backup command “{command.backup_command}” for “{command.name}” is not in the allowlist."
             )
 
+    # Record where the secrets come from, not their values: files, and variables in the runner's own environment.
     secret_files = [f"{name}={path}" for name, path in table.get_mapping("secret_files").items()]
     secret_sources = sorted([*table.get_list("environment"), *secret_files])
     return CommandGroup(commands, tuple(secret_sources))
@@ -183,12 +184,12 @@ def _parse_command(name: str, table: Table, directory: str, variables: tuple[str
     tool = TOOLS.get(table.get_text("tool", "other"))
     if tool is None:
         raise table.build_error("tool", f"one of: {', '.join(TOOLS)}")
-    patterns = table.get_mapping("arguments")
+    patterns = table.get_mapping("arguments")  # a regular expression for the value of each placeholder
     placeholders = {placeholder for arg in argv for placeholder in _PLACEHOLDER_RE.findall(arg)}
     executable = argv[0]
     if placeholders != set(patterns) or _PLACEHOLDER_RE.search(executable):
         raise table.build_error("arguments", "one pattern per {placeholder}, with no placeholder in the executable")
-    pattern_table = Table(f"{table.label}.arguments", patterns, placeholders)
+    pattern_table = Table(f"{table.label}.arguments", patterns, keys=placeholders)  # validates the patterns below
 
     read_only = table.values.get("reads", False)
     if not isinstance(read_only, bool):
@@ -203,7 +204,7 @@ def _parse_command(name: str, table: Table, directory: str, variables: tuple[str
         directory=table.get_path("directory", directory),
         timeout_seconds=table.get_seconds("timeout_seconds", DEFAULT_TIMEOUT_SECONDS),
         read_only=read_only,
-        backup_command=table.get_text("copy_first", ""),
+        backup_command=table.get_text("copy_first", ""),  # the name of a command to run before this one
         patterns={placeholder: pattern_table.get_pattern(placeholder, "").pattern for placeholder in patterns},
         variables=variables,
     )

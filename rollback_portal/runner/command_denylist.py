@@ -22,14 +22,14 @@ MAX_NESTING_DEPTH = 3  # nested command strings
 
 
 def get_denial_reason(tool: Tool, argv: Sequence[str], variables: Sequence[str] = ()) -> str:
-    """Return why a command line may not be allowlisted, or an empty string. `variables` are NAME=value."""
-    args = [*variables, *_expand_args(argv)]
+    """Return why a command line may not be allowlisted, or "". `variables` are environment entries, as NAME=value."""
+    args = [*variables, *_expand_args(argv)]  # includes the words inside quoted command strings
     # A shell can be invoked at any position, as in `env sh -c`.
     for index in range(len(args)):
         if _is_shell_with_command(args[index:]):
             return "Passing a command string to a shell is not allowed."
 
-    # Check the declared tool, then every tool that is recognised in the command line.
+    # Apply the rules of the tool that the configuration declares, then of any other tool that the command line invokes.
     args_without_executable = [*variables, *_expand_args(argv[1:])]
     if reason := _check_forbidden_args(tool, args_without_executable):
         return reason
@@ -48,10 +48,11 @@ def get_denial_reason(tool: Tool, argv: Sequence[str], variables: Sequence[str] 
 
 def _check_forbidden_args(tool: Tool, args: Sequence[str]) -> str:
     """Return a denial reason if `args` contain one of the tool's forbidden combinations, or an empty string."""
+    # A tool can declare an argument, such as --to, that makes its forbidden combinations acceptable.
     is_exempt = any(re.fullmatch(tool.exemption_pattern, arg) for arg in args)
     if is_exempt:
         return ""
-    for patterns in tool.forbidden_args:
+    for patterns in tool.forbidden_args:  # a combination is present if each of its patterns matches some argument
         matching_args = [_find_matching_arg(pattern, args) for pattern in patterns]
         if all(matching_args):
             combination = " ".join(matching_args)
@@ -79,11 +80,14 @@ def _is_executable_of(tool: Tool, name: str) -> bool:
 
 
 def _iter_invoked_tools(args: Sequence[str]) -> Iterator[tuple[Tool, list[str]]]:
-    """Yield each tool invoked in `args`, with the preceding variables and the arguments from there on."""
+    """Yield each known tool whose executable appears in `args`, with the arguments that apply to it.
+
+    For `env A=1 psql -f x.sql`, yields psql with `["A=1", "psql", "-f", "x.sql"]`.
+    """
     for index, arg in enumerate(args):
         name = Path(arg).name.lower()
         earlier_args = args[:index]
-        # Many tools have a “migrate” subcommand, so it counts as an executable only at the start of a command line.
+        # “migrate” is also a common subcommand. It is an executable only after prefixes such as `sudo` or `A=1`.
         if name == "migrate":
             starts_command = all(COMMAND_PREFIX_RE.fullmatch(earlier_arg) for earlier_arg in earlier_args)
             if not starts_command:

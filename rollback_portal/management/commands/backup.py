@@ -23,7 +23,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: str, file: Path, **options: object) -> None:
         """Write the backup and print how to test restoring it."""
-        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the launcher
         path = (caller_dir / file.expanduser()).resolve()
         backup.create(path)
         size_megabytes = path.stat().st_size / 1e6

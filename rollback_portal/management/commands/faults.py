@@ -27,6 +27,7 @@ class Command(BaseCommand):
         sys.exit(self._import_campaign().run_command(Namespace(**options)))
 
     def _import_campaign(self) -> ModuleType:
+        """Import the fault injection runner from the test suite. Raises CommandError if the tests are not installed."""
         try:
             return import_module("tests.faults.command")
         except ModuleNotFoundError as error:

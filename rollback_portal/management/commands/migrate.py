@@ -29,6 +29,7 @@ class Command(migrate.Command):
     def handle(self, *args: str, **options: Any) -> None:
         """Check the server version, load the baseline into an empty database, then apply the remaining migrations."""
         require_supported_version(options["database"])
+        # The baseline is an SQL snapshot of the migrated schema. Options such as --plan and --fake rule it out.
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
         if use_baseline:
             was_loaded = load_baseline(options["database"])

@@ -63,10 +63,10 @@ class Command(BaseCommand):
         """Migrate the schema, register this machine's keys, and install the default playbooks and rules."""
         call_command("migrate", database=owner_alias, interactive=False, verbosity=0)
         call_command("createcachetable", database=owner_alias, verbosity=0)
-        if owner_alias == "owner":
+        if owner_alias == "owner":  # a separate role owns the schema, so the application role needs grants
             grant_privileges(owner_alias)
 
-        # Warm up only if the steps below can record audit events, which requires an organisation.
+        # Preload slow imports before the transactions below. Without an organisation, those record nothing.
         if demo or Organisation.objects.exists():
             warm_up()
         if single_node and known_keys.get_instance_name() != settings.INSTANCE:
@@ -140,8 +140,8 @@ def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
 def require_upgradable_schema(owner_alias: str) -> None:
     """Reject a database that has applied only some of the migrations that a squashed migration replaces.
 
-    An app's two squashed migrations both replace early and late migrations, so an old schema has applied at least one
-    of them only in part.
+    This detects every schema from before the squash: each app has two squashed migrations that replace interleaved
+    migrations, so an old schema cannot fall exactly between them.
     """
     loader = MigrationLoader(connections[owner_alias], replace_migrations=False)
     for migration in loader.replacements.values():

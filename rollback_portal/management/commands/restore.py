@@ -47,13 +47,13 @@ class Command(BaseCommand):
                 "--dry-run requires a temporary PostgreSQL server, which this command cannot start. Nothing "
                 "was changed. Run `rollback-portal restore --dry-run FILE` on any machine instead."
             )
-        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
+        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the launcher
         path = (caller_dir / options["file"].expanduser()).resolve()
         require_supported_version()
         if organisation_names := _list_organisation_names():
             self._confirm_overwrite(organisation_names, options["yes"])
         with hold_restore_lock():
-            # Read these first, because the restore overwrites them.
+            # The restore overwrites which users had their personal data erased, and this installation's name.
             erased_ids = erasure.list_erased_ids()
             instance_name = known_keys.get_instance_name()
             manifest = backup.restore(path)
@@ -70,9 +70,9 @@ class Command(BaseCommand):
             self.stdout.write(message)
 
     def _erase_again(self, erased_ids: list[UUID]) -> list[str]:
-        """Repeat the erasures that the restore undid, and return messages to print."""
+        """Erase the personal data of previously erased users that the backup brought back. Return messages to print."""
         if not erased_ids:
-            # No erasure is on record here, as in a new database, so leave it to the operator.
+            # The replaced database may have been new, with no record of past erasures, so remind the operator.
             return [
                 "Any users erased after the backup was created have been restored. Erase them again with: person "
                 "erase EMAIL."
