@@ -41,15 +41,15 @@ def list_problems(project: Project) -> list[AccessProblem]:
 
 
 def _plan_earlier_release(project: Project, local_images: Mapping[str, str]) -> None:
-    """Plan a rollback to a made-up earlier release, without running it. Raises JobRejectedError if that fails."""
+    """Test the runner's access by planning a rollback to a made-up release. Raises JobRejectedError if that fails."""
     state = ProjectState.read(project)
     history = History(project)
     container_by_service = {service: containers[0] for service, containers in state.containers.items() if containers}
     if not container_by_service:
-        # Nothing shows whether a rollback would edit the env file or the override file, so one writable file is enough.
+        # Without containers, no plan can be made. Require only that the env file or the override file is writable.
         if not is_writable(project.env_path):
             override_path = Hold.read(project).path
-            require_writable({override_path: ""})
+            require_writable({override_path: ""})  # checks access without writing
         return
 
     images = history.describe_container_images(container_by_service)
@@ -95,6 +95,7 @@ def _build_earlier_image(image: Image) -> Image:
         earlier_name = f"{name.repository}{tag}@{fake_digest}"
     elif name.has_version_tag:
         earlier_name = f"{name.repository}:{EARLIER_VERSION}"
+    # `Image.digest` is a full name that can be pulled, and only images from a registry have one.
     is_from_registry = name.repository and image.digest
     pullable_name = f"{name.repository}@{fake_digest}" if is_from_registry else ""
     return Image(id=fake_digest, name=earlier_name, digest=pullable_name)

@@ -38,12 +38,12 @@ class Hold:
         return cls(
             path,
             services=compose_files.list_held_services(text),
-            team_text=compose_files.remove_hold(text),
+            team_text=compose_files.remove_hold(text),  # the rest of the file, which the user's team wrote
             written_at=written_at,
         )
 
     def describe_lifting(self) -> str:
-        """Return instructions for removing the hold. They follow a sentence that names the hold's file."""
+        """Explain how to remove the hold, the block that pins images. The caller has already named its file."""
         has_other_content = bool(self.team_text)
         removal = "its “Rollback Portal hold” block" if has_other_content else "that file"
         return (
@@ -163,6 +163,7 @@ def plan_edits(
     }
     edits = Edits(project, hold, images_to_set, local_images)
 
+    # A service is unresolved while Compose would start the wrong image for it. Try the least intrusive edit first.
     stable_services = [
         service
         for service in edits.list_unresolved(config)
@@ -176,21 +177,26 @@ def plan_edits(
         if _is_local_build(config, service, images):
             edits.tags[ImageName.parse(image.name).key] = image.id
         else:
+            # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
             edits.held_images[service] = image.digest if image.digest in local_images else image.id
     return edits
 
 
 def _has_stable_name(image: Image, configured_name: str, moving_names: Collection[str]) -> bool:
-    """Return whether the name that the image was deployed with should still mean that image after a pull."""
+    """Return whether the name that the image was deployed with should still mean that image after a pull.
+
+    `app:1.2.3` is stable, and `app:latest` is not. `configured_name` is the service's current name in Compose, which
+    points to another image. `moving_names` are those that have been seen on several images.
+    """
     deployed = ImageName.parse(image.name)
     configured = ImageName.parse(configured_name)
     if deployed.digest:
         return bool(deployed.repository)  # a bare image ID cannot be pulled
     if not deployed.has_version_tag:
         return False
-    # The configured name is known not to resolve to this image, so a name equal to it has moved.
     has_moved = deployed.key == configured.key or deployed.key in moving_names
-    is_version_range = configured.tag.startswith(f"{deployed.tag}.")  # "1.2" if "1.2.3" is configured
+    # If "1.2.3" is configured, then "1.2" is a floating tag that follows the latest 1.2.x.
+    is_version_range = configured.tag.startswith(f"{deployed.tag}.")
     return not has_moved and not is_version_range
 
 
@@ -201,9 +207,10 @@ def _plan_variables(
 
     Stores the variables and any tags they need in `edits`. If variables cannot be used, returns `config` unchanged.
     """
+    override_text = edits.hold.team_text  # the Compose override file, without the image pins of earlier rollbacks
     try:
-        templates = edits.project.preview_config(edits.hold.team_text, {}, "--no-interpolate")
-    except JobRejectedError:  # Compose cannot print every valid file this way; the other edits need no variable
+        templates = edits.project.preview_config(override_text, {}, "--no-interpolate")
+    except JobRejectedError:  # Compose cannot print every valid file uninterpolated; the caller has other options
         return config
 
     variables = {}
@@ -218,16 +225,17 @@ def _plan_variables(
         tag = f"{name.tag}@{name.digest}" if name.digest else name.tag
         sets_only_tag = bool(match["prefix"])  # `app:${TAG}` as opposed to `${IMAGE}`
         variables[match["name"]] = tag if sets_only_tag else image.name
-        if name.key not in edits.local_images and not name.digest:
+        if name.key not in edits.local_images and not name.digest:  # the tag was removed locally, so recreate it
             tags[name.key] = image.id
 
-    # If neither file is writable, plan the variables, so that the refusal names the file that should be edited.
+    # Give way to the override file if only that is writable. If neither is, go on, so the error names the env file.
     is_env_file_writable = compose_files.is_writable(edits.project.env_path)
     must_use_override_file = not is_env_file_writable and compose_files.is_writable(edits.hold.path)
     if not variables or must_use_override_file:
         return config
 
-    edited_config = edits.project.preview_config(edits.hold.team_text, variables)
+    # A variable may be shared, so check that setting it does not also change other services.
+    edited_config = edits.project.preview_config(override_text, variables)
     if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **tags}):
         return config
     edits.variables = variables
@@ -266,7 +274,7 @@ def _is_local_build(config: ProjectConfig, service: str, images: Mapping[str, Im
         if not needs_same_image and other not in config.one_off_services:
             return False
 
-    # Only an explicit build may replace the tag. It is enough that one of the services has `build`.
+    # The moved tag must survive `docker compose up`, so Compose must neither pull nor always rebuild the image.
     definitions = [config.services[other] for other in sharing_services]
     is_built = any("build" in definition for definition in definitions)
     is_always_built = any(definition.get("pull_policy") == "build" for definition in definitions)

@@ -65,7 +65,7 @@ def add_hold(compose_text: str, images: Mapping[str, str]) -> str:
 
 
 def remove_hold(compose_text: str) -> str:
-    """Return a Compose file as it was before `add_hold`, with any edits that were made since."""
+    """Return a Compose file without its hold, the block of image pins that `add_hold` appended."""
 
     def get_replacement(hold: re.Match[str]) -> str:
         # The match includes the newlines on both sides, so restore one between the surrounding lines.
@@ -76,7 +76,7 @@ def remove_hold(compose_text: str) -> str:
 
 
 def list_held_services(compose_text: str) -> list[str]:
-    """Return the services in a Compose file's hold."""
+    """Return the services in a Compose file's hold, the block in which a rollback pins their images."""
     hold = HOLD_PATTERN.search(compose_text)
     if not hold:
         return []

@@ -65,6 +65,7 @@ class History:
         self._saved_text = read_file(self.path)
         try:
             values = json.loads(self._saved_text or '{"releases": [], "aliases": {}}')
+            # Maps the set of images that a rollback left running to its target release, where the two differ.
             self.aliases: dict[str, str] = values["aliases"]
             self.releases = {entry["reference"]: _parse_release(entry) for entry in values["releases"]}
         except (ValueError, KeyError, TypeError):
@@ -108,11 +109,13 @@ class History:
     def add(self, images: Mapping[str, Image], created_at: str, has_served: bool | None) -> Release:
         """Add and return a release with a unique version, or return the existing release with the same images.
 
-        `has_served` is False for a release that was blocked from deploying, and None if it was not seen healthy yet.
+        `has_served` is True if it was seen healthy, None if not yet, and False if it was blocked from deploying.
         """
         reference = compute_reference({service: image.id for service, image in images.items()})
         main_image = get_main_image(images)
-        if has_served is not False:
+        was_blocked = has_served is False
+        if not was_blocked:
+            # A poll in the middle of this deployment may have recorded a mix of old and new images as a release.
             self._drop_intermediate_release(images, created_at)
         version = main_image.version or reference
         if any(release.version == version for release in self.releases.values()):
@@ -123,7 +126,10 @@ class History:
         return self.releases[reference]
 
     def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
-        """Delete the latest release if it was recorded halfway through the deployment of `images`."""
+        """Delete the latest release if it was recorded halfway through the deployment of `images`.
+
+        Services are replaced one by one, so a recent release with the same main image is taken to be such a snapshot.
+        """
         if not self.releases:
             return
         latest = self.list_releases()[0]
@@ -188,10 +194,13 @@ class History:
                 self.add({**current.images, **images}, created_at, has_served=None)
 
     def protect_images(self, current: Release, count: int, local_images: Mapping[str, str]) -> None:
-        """Tag the images of the latest releases, so that `docker image prune` keeps them, and untag the others."""
-        target_name = self.path.parent.name
+        """Tag the images of `current` and the `count` latest releases, so that `docker image prune` keeps them.
+
+        Our tags on any other images are removed. A `count` of 0 turns the protection off.
+        """
+        target_name = self.path.parent.name  # each of the runner's targets has its own state directory
         target_slug = re.sub(r"[^a-z0-9]+", "-", target_name.lower()).strip("-")
-        repository = f"{KEEP_REGISTRY}/{target_slug}"
+        repository = f"{KEEP_REGISTRY}/{target_slug}"  # a made-up registry, used only for these tags
         image_ids_by_tag = {}
         if count:
             latest_releases = self.list_releases()[:count]
@@ -216,7 +225,8 @@ class History:
 
     def save(self, current_reference: str = "") -> None:
         """Write the latest releases and the current one, if anything has changed."""
-        references_in_use = {current_reference, *self.aliases.values()}  # saved however old they are
+        # The current release and rollback targets that an alias points to are saved however old they are.
+        references_in_use = {current_reference, *self.aliases.values()}
         releases = [
             asdict(release)
             for position, release in enumerate(self.list_releases())
@@ -234,7 +244,10 @@ def _parse_release(values: dict[str, Any]) -> Release:
 
 
 def _has_other_versions(repositories: set[str], current: Release, local_images: Mapping[str, str]) -> bool:
-    """Return whether one of the repositories has a local tagged image that `current` does not use. Ignores proxies."""
+    """Return whether the server has a tagged image from these repositories that the `current` release does not use.
+
+    Reverse proxy images are ignored. `local_images` maps image names to IDs.
+    """
     for name in map(ImageName.parse, local_images):
         if not name.tag or name.is_proxy:
             continue
@@ -246,7 +259,10 @@ def _has_other_versions(repositories: set[str], current: Release, local_images: 
 def _list_local_candidates(
     main_repository: str, repository_by_service: Mapping[str, str], local_images: Mapping[str, str]
 ) -> list[dict[str, str]]:
-    """Return the image names by service for each tag of the main repository that all services have locally."""
+    """Return possible releases, one for each local tag that the main repository and every service's repository have.
+
+    For example, the tag 1.2 gives `{"web": "web:1.2", "worker": "worker:1.2"}`.
+    """
     candidates = []
     for name in map(ImageName.parse, local_images):
         if not name.tag or name.repository != main_repository:

@@ -33,7 +33,10 @@ class Rollback:
         *,
         local_images: Mapping[str, str] | None = None,
     ) -> None:
-        """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not."""
+        """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not.
+
+        `local_images` maps image names to IDs. If it is omitted, Docker is queried and missing images are pulled.
+        """
         self.project = project
         self.project_state = state
         self.release = release
@@ -43,6 +46,7 @@ class Rollback:
         history_images = history.get_images_by_id().values()
         self.labels = {image.id: image.label for image in history_images}
 
+        # An unhealthy service is restarted even if it already runs the right image.
         unchanged_services = []
         self.restarted_services: list[str] = []
         for service, image in self.images.items():
@@ -60,8 +64,10 @@ class Rollback:
         names = [ImageName.parse(image.name).key for image in history_images]
         moving_names = {name for name in names if names.count(name) > 1}
         self.edits = plan_edits(project, self.images, unchanged_services, local_images, moving_names)
+
         require_writable(self.edits.build_files())
         self.config = self.edits.preview()
+        # A hold, which pins images in the override file, is the last resort, so every service should now resolve.
         if unresolved := self.edits.list_unresolved(self.config):
             raise JobRejectedError(f"Compose ignores the hold for {', '.join(unresolved)}. Upgrade Compose.")
         self.changed_variables = self._compare_environment()
@@ -170,7 +176,10 @@ class Rollback:
                     )
 
     def _compare_environment(self) -> list[str]:
-        """Return the variables whose value would change. Reject the job if one would lose its value."""
+        """Return the environment variables that would change when the containers are recreated.
+
+        Raises JobRejectedError if one that has a value would become empty.
+        """
         changed = set()
         for service in self.restarted_services:
             containers = self.project_state.containers[service]
@@ -188,7 +197,7 @@ class Rollback:
                 planned_value = value or ""
                 escaped_running_value = running_value.replace("$", "$$")  # as Compose prints it
                 is_unchanged = planned_value in (running_value, escaped_running_value)
-                is_set_by_rollback = planned_value in self.edits.variables.values()
+                is_set_by_rollback = planned_value in self.edits.variables.values()  # such as the image tag
                 if not is_unchanged and not is_set_by_rollback:
                     changed.add(name)
         return sorted(changed)

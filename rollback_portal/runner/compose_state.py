@@ -63,7 +63,10 @@ class ProjectState:
         return " ".join(f"Service {name} uses {self.describe_service(name, labels)}." for name in self.containers)
 
     def _list_mixed_services(self) -> list[str]:
-        """Return the services whose configured image name is running as more than one image, in any service."""
+        """Return the services that are only partly updated.
+
+        All containers configured with the same image name should run the same image, even across services.
+        """
         name_by_service = {service: ImageName.parse(self.config.get_image(service)) for service in self.containers}
         running_ids_by_name: dict[ImageName, set[str]] = {}
         for service, name in name_by_service.items():
