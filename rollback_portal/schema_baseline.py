@@ -19,7 +19,7 @@ SELECT current_schema() = 'public'
 
 
 def load_baseline(alias: str) -> bool:
-    """Load the baseline in one transaction if the database is empty. Return True if it was loaded."""
+    """Load the SQL dump of the schema in one transaction if the database is empty. Return True if it was loaded."""
     baseline_sql = BASELINE_FILE.read_text(encoding="utf-8")
     with transaction.atomic(using=alias), connections[alias].cursor() as cursor:
         cursor.execute("SET LOCAL lock_timeout = 0")  # a concurrent caller waits, then finds the database populated

@@ -56,7 +56,7 @@ class ScriptTarget:
         return PreparedJob(partial(self._roll_back, release), read_only=False, timeout_seconds=self.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
-        """Test the directory and the three executables, without running them."""
+        """Check access to the working directory and to each command's executable, without running anything."""
         if message := get_directory_problem(self.directory):
             return [AccessProblem(AccessKind.PROJECT, message)]
         executables = dict.fromkeys(argv[0] for argv in self.commands.values())  # without duplicates
@@ -88,9 +88,10 @@ class ScriptTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _is_switch_unfinished(self, current: str, context: JobContext) -> bool:
-        """Return whether the last switch was to the current release and did not succeed.
+        """Return whether the last rollback command targeted the `current` release but has not exited successfully.
 
-        A failed switch is forgotten once another release is current and its command can no longer be running.
+        A marker file holds the target until the command succeeds. It is deleted here if another release is current and
+        the command's timeout has passed.
         """
         marker = context.state_directory / UNFINISHED_FILE
         try:
@@ -98,7 +99,7 @@ class ScriptTarget:
             age_seconds = time.time() - marker.stat().st_mtime
         except FileNotFoundError:
             return False
-        if not current:
+        if not current:  # the running release is unknown
             return False
         if current == attempted_release:
             return True
@@ -194,6 +195,7 @@ def parse_target(name: str, table: Mapping[str, object]) -> ScriptTarget:
     values = Table(f"script.{name}", table, (*KEYS, *ENVIRONMENT_KEYS))
     commands = {key: values.get_argv(key) for key in ("list", "current", "rollback")}
     executable, *arguments = commands["rollback"]
+    # The placeholder is replaced with the release name, which must never decide which program runs.
     if PLACEHOLDER in executable or not any(PLACEHOLDER in argument for argument in arguments):
         raise values.build_error(
             "rollback", f"a command with {PLACEHOLDER} in its arguments, but not in its executable"

@@ -147,7 +147,7 @@ class RunnerService:
         return any(results)
 
     def _poll(self, wait_seconds: int) -> dict[str, Any]:
-        known_ids = self._dispatcher.list_open_ids()
+        known_ids = self._dispatcher.list_open_ids()  # jobs already received, which the portal need not send again
         body = {**describe_runner(), "inventory": self._inventory, "known": known_ids, "wait_seconds": wait_seconds}
         response = self._client.post("poll", body, wait_seconds + POLL_MARGIN_SECONDS)
         if not isinstance(response.get("jobs"), list):

@@ -98,7 +98,11 @@ class Table:
         return float(value)
 
     def get_environment(self) -> ProcessEnvironment:
-        """Build the process environment from the keys `set` (plain values), `environment` and `secret_files`."""
+        """Build the environment variables for a process.
+
+        `set` has plain values. The others are secrets: `environment` names variables to copy from the runner's own
+        environment, and `secret_files` maps variables to the files that hold their values.
+        """
         secrets = {name: self._read_variable(name) for name in self.get_list("environment")}
         for name, path in self.get_mapping("secret_files").items():
             secrets[name] = self._read_secret_file(path)

@@ -40,7 +40,7 @@ def get_deduplication_key(payload: Mapping[str, object]) -> str | None:
 
 
 def parse_alerts(payload: Mapping[str, object]) -> Sequence[Alert]:
-    """Return the group's alerts, titled from their annotations."""
+    """Return the alerts in an Alertmanager or Grafana webhook payload."""
     raw_alerts = payload.get("alerts")
     if not isinstance(raw_alerts, list):
         return []

@@ -64,8 +64,10 @@ def build_alert(
 ) -> list[Alert]:
     """Build an alert from untrusted values. Return it in a list, which is empty if `key` is missing.
 
-    For a firing alert, `at` defaults to `began_at`. Omit it if the source repeats its notifications unchanged.
-    A monitoring failure is titled as such and gets the label `monitoring_failure`.
+    `began_at` is when the alert started, and `at` is when the source reported this state. Omit `at` if the source
+    resends the same notification while the alert fires; `began_at` is then used instead.
+
+    If the labels show that the monitor itself failed, as with missing data, the title and an extra label say so.
     """
     alert_key = clean_text(key)
     if not alert_key:
@@ -85,7 +87,7 @@ def build_alert(
 
     started_at = _parse_past_time(began_at)
     reported_at = _parse_past_time(at)
-    repeats = fires and reported_at is None
+    is_resent_unchanged = fires and reported_at is None
     return [
         Alert(
             key=alert_key,
@@ -94,8 +96,8 @@ def build_alert(
             labels=valid_labels,
             url=link,
             began_at=started_at,
-            at=started_at if repeats else reported_at,
-            repeats=repeats,
+            at=started_at if is_resent_unchanged else reported_at,
+            repeats=is_resent_unchanged,
         )
     ]
 

@@ -49,9 +49,9 @@ def match_name(name: str, known_names: Container[str]) -> str:
 
 
 def match_keys(values: Mapping[str, T], known_names: Container[str]) -> dict[str, T]:
-    """Return `values` with each key spelled as in `known_names`.
+    """Return `values` with each key that is an alias renamed to its equivalent in `known_names`.
 
-    A value that is set under both names keeps both, so that validation rejects it instead of dropping one.
+    If both a name and its alias are present, neither is renamed, so that validation rejects the duplicate.
     """
     matched = {}
     for name, value in values.items():

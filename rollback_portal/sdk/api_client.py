@@ -164,11 +164,17 @@ class ApiClient:
         elif form is not None:
             content = urlencode(form).encode()
             all_headers["Content-Type"] = "application/x-www-form-urlencoded"
-        secrets = extract_secrets(access.credentials)
-        route = replace(self.route(access), runner=access.runner)
-        name = self.get_display_name(access)
-        read_only = method in ("GET", "HEAD")
-        return Request(name, method, url, all_headers, content, secrets, shown, route, read_only)
+        return Request(
+            secrets=extract_secrets(access.credentials),
+            route=replace(self.route(access), runner=access.runner),
+            name=self.get_display_name(access),
+            method=method,
+            url=url,
+            headers=all_headers,
+            body=content,
+            display_path=shown,
+            read_only=method in ("GET", "HEAD"),
+        )
 
     def _build_url(self, access: ConnectionConfig, fallback_base_url: str, path: str, query: Query) -> str:
         """Return the full URL without empty query parameters. Raises MisconfiguredError for an unusable base URL."""
@@ -237,7 +243,10 @@ def require_credential(access: ConnectionConfig, name: str, provider: str) -> st
 
 
 def _attempt_read(request: Request, deadline: float, final_statuses: frozenset[int]) -> Response:
-    """Send the request once. Raises `_TransientReadError` for a failure that is worth retrying."""
+    """Send the request once, reusing an open connection if there is one.
+
+    Raises `_TransientReadError` for a failure that is worth retrying. `final_statuses` are the 5xx codes that are not.
+    """
     remaining_seconds = max(deadline - time.monotonic(), 0.1)
     try:
         response = http_client.send(request, Limits(total_seconds=remaining_seconds), fresh=False)

@@ -115,7 +115,7 @@ def evaluate_measurement(
     value_text = _format_quantity(f"{value:.4g}", check.unit)
     message = f"{check.title}: {value_text} {window_text}{samples_text}; expected {expectation}."
     status = "done" if passed else "failed"
-    readings = ((status, message),)
+    readings = ((status, message),)  # the result lines that are displayed for the check
     return CheckResult(
         passed, message, readings, value=value, window_seconds=actual_seconds, samples=samples, as_of=as_of
     )

@@ -91,13 +91,13 @@ def _parse_arguments(template: str) -> tuple[Argument, ...]:
         match = ARGUMENT_RE.match(template, position)
         if match is None or not _is_well_formed(match):
             raise ValueError(f"Invalid command template at “{template[position:]}”.")
-        option_names = match["names"].split("|") if match["names"] else []
-        # An ellipsis follows the closing bracket or, without brackets, ends the pattern.
+        option_names = match["names"].split("|") if match["names"] else []  # such as "-n|--namespace"
+        # A repeated argument is written as "[{name}]..." or "{name}...". In the latter, the dots end up in `pattern`.
         is_repeated = bool(match["ellipsis"]) or match["pattern"].endswith("...")
         argument = Argument(
             names=tuple(option_names),
             pattern=match["pattern"].removesuffix("..."),
-            is_optional=bool(match["open"]),
+            is_optional=bool(match["open"]),  # it starts with "["
             is_repeated=is_repeated,
         )
         arguments.append(argument)

@@ -41,7 +41,7 @@ KEYWORDS = {
 
 def keep_old_names(target: T) -> T:
     """Decorate a provider class, a protocol, a dataclass or a function so that its old names still work."""
-    keywords = KEYWORDS.get(target.__name__, {})
+    keywords = KEYWORDS.get(target.__name__, {})  # maps old parameter or field names to new ones
     if not inspect.isclass(target):
         return cast(T, accept_old_keywords(target, keywords))
     if dataclasses.is_dataclass(target):

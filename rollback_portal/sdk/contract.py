@@ -180,6 +180,7 @@ class AttemptContext:
 
 def _accept_aliases(cls: type[ProviderT]) -> type[ProviderT]:
     """Wrap the methods that take an `ActionCall`, so that they also accept aliases of actions and parameters."""
+    # A plugin may still define a renamed method under its old name.
     old_names = [old for old, new in METHODS.items() if new in CALL_METHODS]
     for name in (*CALL_METHODS, *old_names):
         method = inspect.getattr_static(cls, name, None)
@@ -263,9 +264,10 @@ class Provider(ABC):
         return not declaration.roles or role in declaration.roles
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the accounts that a connection acts on. Connections that share one have the same target.
+        """Return the accounts that a connection acts on, so that connections with the same target can be recognised.
 
-        Makes no requests. A provider with globally unique IDs leaves the URL out of the account name.
+        Makes no requests. By default, the URL and `account_settings` identify the account. A provider with globally
+        unique IDs overrides this to leave out the URL.
         """
         url = self.address_of(access)
         setting_values = [_normalise_setting(access.settings.get(name)) for name in self.account_settings]

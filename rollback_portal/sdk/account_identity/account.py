@@ -39,7 +39,10 @@ class Account:
         return cls(_normalise_embedded_urls(kind), _normalise_names(names.items()), normalise_url(address))
 
     def is_same(self, other: Account) -> bool:
-        """Return True if both may be the same account. Accounts of one kind that cannot be compared match."""
+        """Return True if both may be the same account.
+
+        If they are of the same kind but one is known only by ID and the other only by name, assume that they are.
+        """
         if WILDCARD_KIND in (self.kind, other.kind):
             # A wildcard account can call anything under its URL, so compare the URLs.
             return _is_under_url(self.address, other.address) or _is_under_url(other.address, self.address)
@@ -130,6 +133,7 @@ def _normalise_authority(parts: SplitResult) -> str:
     _, _, authority = parts.netloc.rpartition("@")
     is_bare_ipv6 = "[" not in authority and authority.count(":") > 1  # urlsplit() cannot parse this form
     if not is_bare_ipv6:
+        # This strips the brackets from an IPv6 host, so both IPv6 forms continue below.
         authority = _normalise_host(parts.hostname or "") + _format_port(parts)
     is_ipv6 = authority.count(":") > 1
     if not is_ipv6:

@@ -11,7 +11,10 @@ IN_CLUSTER_URL_RE = re.compile(r"https://kubernetes(?:\.default(?:\.svc(?:\.[^/]
 
 
 def qualify_cluster_url(url: str, runner_id: str) -> str:
-    """Return the normalised URL. An in-cluster host, which differs for each runner, becomes `runner://ID`."""
+    """Return a normalised URL that identifies a Kubernetes cluster.
+
+    An in-cluster host name means whichever cluster the runner is in, so it is replaced with `runner://ID`.
+    """
     url = normalise_url(url)
     match = IN_CLUSTER_URL_RE.fullmatch(url)
     if not match:
