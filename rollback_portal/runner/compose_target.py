@@ -68,9 +68,10 @@ class ComposeTarget:
     def _report_status(self, context: JobContext) -> JobResult:
         """Update the history, and report the running release, the known releases and any hold that pins images."""
         project = Project(self.settings, context)
-        was_switching = self.is_switching.is_set()  # a switch may end during the reads
+        # `is_switching` is set while a rollback runs. Check it before and after the reads, in case one overlaps them.
+        was_switching = self.is_switching.is_set()
         state = ProjectState.read(project)
-        hold = Hold.read(project)
+        hold = Hold.read(project)  # the block in the Compose override file that pins images after a rollback
         local_images = project.list_local_images()
         is_switching = was_switching or self.is_switching.is_set()
 
@@ -85,6 +86,7 @@ class ComposeTarget:
             if hold.services:
                 hold_report = _report_hold(project, hold, history, local_images)
                 if current and not is_switching:
+                    # The release that `docker compose up` would start, if it is not the running one.
                     hold_report["pending_release"] = _find_pending_reference(history, state, current, local_images)
             history.save(current_reference)
 
@@ -100,23 +102,27 @@ class ComposeTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _record(self, history: History, state: ProjectState, local_images: Mapping[str, str]) -> Release | None:
-        """Add the running release to the history and return it, or None if the containers do not form one."""
+        """Add the running release to the history, update its health, and return it.
+
+        During a rollback, or if some service has no single running image, only look it up, which may return None.
+        """
         if not state.image_ids or self.is_switching.is_set():
             return history.find(state.image_ids)
         was_history_empty = not history.releases
         release = history.find(state.image_ids)
         if release is None:
+            # A service's containers all run the same image here, so the first one represents them.
             container_by_service = {service: containers[0] for service, containers in state.containers.items()}
             images = history.describe_container_images(container_by_service)
             created_at = max(container.created_at for container in container_by_service.values())
-            release = history.add(images, created_at, has_served=None)
+            release = history.add(images, created_at, has_served=None)  # unknown until it is seen healthy
         if state.problem:
             history.mark_unhealthy(release)
         else:
             history.mark_served(release)
-        if was_history_empty:
+        if was_history_empty:  # on first use, offer the older images on this host as rollback targets
             history.add_older_local_images(release, local_images)
-        history.protect_images(release, self.keep_releases, local_images)
+        history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
         return release
 
     def _run_preflight(self, reference: str, context: JobContext) -> JobResult:
@@ -137,7 +143,8 @@ class ComposeTarget:
         try:
             with self.history_lock:
                 history = History(rollback.project)
-                # The resulting images count as the target release, even if services were added or removed since.
+                # If services were added or removed since the target release, the resulting set of images differs from
+                # its original one. Record that set as an alias, so that it is still recognised as the target.
                 history.add_alias(rollback.expected_image_ids, rollback.release.reference)
                 history.save()
             wait_seconds = max(1, round(self.health_timeout_seconds))
@@ -179,8 +186,12 @@ def _find_pending_reference(
 
 
 def _report_hold(project: Project, hold: Hold, history: History, local_images: Mapping[str, str]) -> dict[str, str]:
-    """Describe the hold that pins images, and add the release that it blocks to the history, for rolling forward."""
-    config = project.preview_config(hold.team_text, variables={})  # as if there were no hold
+    """Describe a hold: the block in the Compose override file that pins images after a rollback.
+
+    The release that would run without the hold is added to the history, so that a roll-forward can select it.
+    """
+    override_without_hold = hold.team_text
+    config = project.preview_config(override_without_hold, variables={})
     image_ids = _resolve_image_ids(project, config, local_images)
     blocked = history.find(image_ids)
     are_all_images_local = all(image_ids.values())
@@ -204,15 +215,16 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
 
 
 def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dict[str, object]:
+    """Describe a release for the portal. An image that is not on this host can be pulled only if it has a digest."""
     main_image = get_main_image(release.images)
-    _, _, main_digest = main_image.digest.partition("@")
-    images = [main_image, *release.images.values()]  # the main image first
+    _repository, _, main_digest = main_image.digest.partition("@")
+    images = [main_image, *release.images.values()]  # repeats the main image, to put it first in `images_to_pull`
     absent_images = [image for image in images if image.id not in local_images]
     pullable_digests = [image.digest for image in absent_images if image.digest]
     return {
         "reference": release.reference,
         "version": release.version,
-        "aliases": [release.version],  # a pipeline knows the version, but not the reference
+        "aliases": [release.version],  # lets CI identify the release by version, since it never sees our reference
         "created_at": release.created_at,
         "commit": main_image.commit,
         "image_digest": main_digest or main_image.id,

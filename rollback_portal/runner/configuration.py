@@ -37,9 +37,10 @@ class Configuration:
         return self.targets[job.kind, job.target]
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Validate a job, without changing anything. Raises JobRejectedError.
+        """Validate a job and return it ready to run, without changing anything. Raises JobRejectedError.
 
-        Every target accepts the access check. Without a target, that check covers only the state directory.
+        The access check, which tests the runner's own permissions, is handled here because it applies to every kind of
+        target. If it names no target, only the runner's state directory is tested, by the executor.
         """
         if job.operation != access.CHECK_OPERATION:
             return self.get_target(job).prepare(job)

@@ -31,10 +31,11 @@ class JobDispatcher:
         self._client = client
         self._journal = journal
         self._signing_key = signing_key
-        self._changed = threading.Condition()
-        self._open_ids: set[str] = set()
+        self._changed = threading.Condition()  # guards the two sets below, and signals when a job leaves one
+        self._open_ids: set[str] = set()  # jobs that are running or still delivering their result
         self._running_ids: set[str] = set()
-        self._expiry_by_seen_id: dict[str, float] = {}  # covers reads too, which the journal does not
+        # Detects redelivered jobs, including read-only ones, which are not written to the journal.
+        self._expiry_by_seen_id: dict[str, float] = {}
 
     def list_open_ids(self) -> list[str]:
         """Return the IDs that the portal need not deliver again."""
@@ -96,8 +97,10 @@ class JobDispatcher:
 
     def _remember(self, envelope: JobEnvelope) -> None:
         """Record the job's ID to detect a redelivery, and forget the jobs that would now be rejected as expired."""
+        # A job is accepted for up to MAX_CLOCK_SKEW_SECONDS after it expires. Twice that leaves a safety margin.
         cutoff = time.time() - 2 * MAX_CLOCK_SKEW_SECONDS
         self._expiry_by_seen_id = {key: expiry for key, expiry in self._expiry_by_seen_id.items() if expiry > cutoff}
+        # A job that arrives already expired is remembered from now, so that it is not forgotten immediately.
         self._expiry_by_seen_id[envelope.id] = max(envelope.expires_at, time.time())
 
     def _open(self, job_id: str, handle: Callable[[], None]) -> None:
@@ -130,6 +133,8 @@ class JobDispatcher:
         with self._changed:
             self._running_ids.discard(envelope.id)
             self._changed.notify_all()
+
+        # A read's result is dropped after a deadline. A change's result is retried until the portal answers.
         if job.read_only:
             deadline = time.monotonic() + READ_DELIVERY_SECONDS
             reporting.deliver_result(self._client, envelope.id, result, deadline=deadline)

@@ -44,8 +44,8 @@ class JobExecutor:
         journal: Journal,
         state_directory: Path,
     ) -> None:
-        self.draining = threading.Event()
-        self.aborting = threading.Event()
+        self.draining = threading.Event()  # set at shutdown, to refuse new jobs
+        self.aborting = threading.Event()  # set on a second shutdown signal, to stop running jobs too
         self._configuration = configuration
         self._runner_id = identity.id
         self._client = client
@@ -106,7 +106,7 @@ class JobExecutor:
             if refusal:
                 raise JobNotStartedError(refusal)
             self._write_journal(envelope.id, JournalState.STARTED)
-            if time.monotonic() > deadline:  # rollbacks may have been frozen since the permission was granted
+            if time.monotonic() > deadline:  # the permission is stale: the portal may have blocked rollbacks since
                 raise JobNotStartedError("The permission to start arrived too late to be used.")
             logger.info("Job %s: started.", envelope.id)
             output = JobOutput()
@@ -116,6 +116,7 @@ class JobExecutor:
     def _execute(
         self, job: Job, prepared: PreparedJob, output: JobOutput, get_portal_stop_reason: Callable[[], str]
     ) -> JobResult:
+        """Run a prepared job with its target's state directory and time limit, and return its result."""
         if job.operation == access.CHECK_OPERATION:
             # Report an unusable state directory first, because the code below writes to it.
             problems = access.list_state_problems(self._state_directory)

@@ -15,12 +15,16 @@ SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)  # children inherit
 
 
 def main(arguments: list[str]) -> None:
-    """Run the command and exit the same way it did. The arguments are `PARENT_FD GRACE_SECONDS PROGRAM…`."""
+    """Run a command as a child process, and kill its process group if our parent dies. Exit as the command did.
+
+    The arguments are `PARENT_FD GRACE_SECONDS PROGRAM…`. PARENT_FD is a socket that closes when the parent exits.
+    """
     fd_text, grace_text, *command = arguments
     parent_fd = int(fd_text)
     grace_seconds = float(grace_text)
     os.set_inheritable(parent_fd, False)
-    signal.signal(signal.SIGTERM, lambda *_: None)  # meant for the command; this process exits after it
+    # SIGTERM is sent to the whole process group. Survive it, to pass on the command's exit status.
+    signal.signal(signal.SIGTERM, lambda *_: None)
     try:
         child_pid = os.posix_spawn(command[0], command, os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
     except OSError as error:

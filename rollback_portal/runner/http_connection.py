@@ -82,7 +82,7 @@ class Connection:
         try:
             self.socket.recv(1)
         except (BlockingIOError, ssl.SSLWantReadError):
-            return
+            return  # nothing to read, so the connection is open and idle
         raise ConnectionError("the server closed the connection")
 
     def exchange(self, request: RoutedRequest, timeout_seconds: float) -> RoutedResponse:
@@ -93,12 +93,13 @@ class Connection:
         with http.client.HTTPResponse(stream, method=request.method) as response:  # type: ignore[arg-type]  # it only calls makefile()
             response.begin()
             # http.client raises no error if the headers or a Content-Length body are cut short, so check both.
+            # Reaching the end of the stream while reading the headers means that they were truncated.
             is_interim_response = response.status < 200
             if stream.is_at_end or is_interim_response:
                 raise http.client.HTTPException("incomplete headers")
             body = response.read(request.max_response_bytes + 1)  # the extra byte reveals an oversized body
             is_oversized = len(body) > request.max_response_bytes
-            has_unread_bytes = bool(response.length)
+            has_unread_bytes = bool(response.length)  # the part of Content-Length that has not been read
             if has_unread_bytes and not is_oversized:
                 raise http.client.HTTPException("incomplete body")
 

@@ -35,7 +35,7 @@ class RunningJob:
         With `capture`, only stderr is streamed, and stdout is returned unmasked in `data["stdout"]`.
         """
         output_filter = self.masker.create_filter()
-        excerpt = OutputExcerpt()
+        excerpt = OutputExcerpt()  # this process's output, for its result; `self.output` covers the whole job
         captured = bytearray()
 
         def add_text(text: str) -> None:
@@ -52,11 +52,12 @@ class RunningJob:
         on_stderr = stream_chunk if capture else None  # None merges it into stdout
         result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr)
 
-        remaining_text = output_filter.finish(was_cut_off=result.exit_code is None)
+        was_cut_off = result.exit_code is None  # the process did not exit by itself
+        remaining_text = output_filter.finish(was_cut_off=was_cut_off)
         add_text(remaining_text)
         if not excerpt.is_at_line_start:
-            self.output.append("\n")
-        if len(captured) > MAX_CAPTURED_BYTES:
+            self.output.append("\n")  # so that the next process's output starts on its own line
+        if len(captured) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped
             result = _build_stopped_result(CAPTURE_LIMIT_REASON)
             captured.clear()
         data = {"stdout": captured.decode(errors="replace")} if capture else {}

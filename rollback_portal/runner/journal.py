@@ -41,7 +41,7 @@ class Journal:
         return self._get_path(job_id).exists()
 
     def write(self, job_id: str, state: JournalState, result: JobResult | None = None) -> None:
-        """Store the job's state durably. A job's first entry gets a random claim, which later entries keep."""
+        """Store the job's state durably, with its claim: the random token that identifies this copy to the portal."""
         claim = self.read_claim(job_id) or secrets.token_hex(16)
         entry = {"state": state, "claim": claim, "result": asdict(result) if result else None}
         write_durably(self._get_path(job_id), entry)
@@ -60,7 +60,7 @@ class Journal:
             state, result = _read_entry(path)
             if result:
                 yield path.stem, result
-            elif state is JournalState.CLAIMED:
+            elif state is JournalState.CLAIMED:  # it was still waiting for permission to start
                 yield path.stem, JobResult(JobStatus.NOT_STARTED, "The runner restarted before the job began.")
             elif state is not JournalState.ACKNOWLEDGED:
                 yield path.stem, JobResult(JobStatus.INTERRUPTED, "The runner stopped while the job was running.")

@@ -68,12 +68,15 @@ class OutputFilter:
         return text
 
     def finish(self, *, was_cut_off: bool = False) -> str:
-        """Flush and return the text that the stages have held back. `was_cut_off` means that the process was killed."""
+        """Return the buffered end of the output, masked. `was_cut_off` means that the process was killed.
+
+        Each masking stage buffers text that could be the start of a secret until more output arrives.
+        """
         if was_cut_off:
             pending_length = sum(len(stage.pending) for stage in self._stages)
             if pending_length >= MIN_SECRET_LENGTH:
-                return MASK  # the pending text may be the start of a secret
-            text = ""
+                return MASK  # the process may have been killed partway through printing a secret
+            text = ""  # discard any incomplete character left in the decoder
         else:
             text = self._decoder.decode(b"", final=True)
         for stage in self._stages:
@@ -90,19 +93,22 @@ class _SecretStage:
         self._masked_length = 0  # how much of `pending` an earlier mask already stands for
 
     def feed(self, chunk: str, is_final: bool = False) -> str:
-        """Return the masked text that is safe to emit. An ending that may start a secret waits for the next chunk."""
+        """Add a chunk of output, and return the text that can be emitted now, with its secrets masked.
+
+        A secret can span chunks, so a suffix that could be the start of one is kept in `pending` for the next call.
+        """
         text = self.pending + chunk
-        boundary = len(text) if is_final else self._find_unfinished(text)
+        pending_start = len(text) if is_final else self._find_unfinished(text)
         parts = []
-        cursor = self._masked_length  # the text before the cursor has already been emitted or masked
-        for start, end in sorted(self._find_spans(text, boundary)):
+        cursor = self._masked_length  # skip any prefix that the previous call's last mask already covered
+        for start, end in sorted(self._find_spans(text, pending_start)):
             if start >= cursor:  # otherwise it overlaps the previous secret and shares its mask
                 parts += [text[cursor:start], MASK]
             cursor = max(cursor, end)
-        parts.append(text[cursor:boundary])
+        parts.append(text[cursor:pending_start])
 
-        self.pending = text[boundary:]
-        self._masked_length = max(cursor - boundary, 0)  # how far the last mask reaches into the pending text
+        self.pending = text[pending_start:]
+        self._masked_length = max(cursor - pending_start, 0)  # how far the last mask reaches into the pending text
         return "".join(parts)
 
     def _find_spans(self, text: str, boundary: int) -> Iterator[tuple[int, int]]:

@@ -61,7 +61,7 @@ class PostgresTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _run_script(self, script: str, context: JobContext) -> bytes:
-        """Return the script's output. It goes through a file, because a catalogue can exceed the capture limit."""
+        """Run SQL with psql and return its output, through a file because a schema dump can exceed the stdout limit."""
         variables = {**DEFAULT_VARIABLES, **self.environment.variables}
         variables["PGDATABASE"] = self.database
         variables["PGCLIENTENCODING"] = "UTF8"

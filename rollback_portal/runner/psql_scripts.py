@@ -34,16 +34,19 @@ def may_commit_partially(argv: Sequence[str], directory: str) -> bool:
 
 
 def _iter_sql_sources(argv: Sequence[str], directory: str) -> Iterator[str]:
-    """Yield each argument, since it may be SQL (`-c`), and each file it names (`-f x`, `-fx`, `--file=x`)."""
+    """Yield every text that psql might run as SQL, given its command line.
+
+    Options are not parsed. Each argument is tried both as SQL (`-c`) and as a file name (`-f x`, `-fx`, `--file=x`).
+    """
     for arg in argv[1:]:
         yield arg
-        yield re.sub(r"\A(--[\w-]+=|-\w*?c)", "", arg)  # SQL attached to its option, as in --command=x or -1cx
+        yield re.sub(r"\A(--[\w-]+=|-\w*?c)", "", arg)  # strips the option from `--command=SQL`, `-cSQL` or `-1cSQL`
         _, _, long_option_value = arg.partition("=")
-        short_option_value = re.sub(r"\A-\w*?f", "", arg)  # also after other short options, as in -1fx
+        short_option_value = re.sub(r"\A-\w*?f", "", arg)  # strips the option from `-fFILE` or `-1fFILE`
         possible_file_names = {name for name in (arg, long_option_value, short_option_value) if name}
         for file_name in possible_file_names:
             try:
                 with (Path(directory) / file_name).open(errors="replace") as file:
-                    yield file.read(MAX_SCRIPT_LENGTH + 1)
+                    yield file.read(MAX_SCRIPT_LENGTH + 1)  # the extra character reveals an oversized script
             except OSError:
-                continue  # psql runs as the same user and cannot read it either
+                continue  # not a file, or one that psql, running as the same user, cannot read either

@@ -24,8 +24,11 @@ _GONE_STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.NOT_FOUND)
 
 
 def request_start(client: PortalClient, job_id: str, claim: str, deadline: float) -> str:
-    """Ask for permission to start, retrying until the monotonic deadline. Return "" if granted, else the reason."""
-    body = {"claim": claim}  # the portal grants one claim only, and recognises it on a retry
+    """Ask for permission to start, retrying until the monotonic deadline. Return "" if granted, else the reason.
+
+    `claim` is a random token for this copy of the job. The portal grants only one token, so retrying with it is safe.
+    """
+    body = {"claim": claim}
     delays = generate_retry_delays()
     while (remaining_seconds := deadline - time.monotonic()) > 0:
         try:
@@ -91,7 +94,7 @@ class OutputStreamer:
             self._is_connected = False
             return False
         self._is_connected = True
-        if not self.stop_reason:
+        if not self.stop_reason:  # the portal cancels a job by putting a reason in this response
             self.stop_reason = str(response.get("stop") or "")
         next_offset = response.get("next_offset")
         if isinstance(next_offset, int) and next_offset >= 0:
@@ -102,7 +105,7 @@ class OutputStreamer:
 def finalise_result(result: JobResult, kind: JobKind, masker: Masker) -> JobResult:
     """Return the result masked and within the portal's size limits."""
     data = dict(result.data)
-    if isinstance(data.get("stdout"), str):  # captured output is unmasked
+    if isinstance(data.get("stdout"), str):  # unlike streamed output, captured stdout has not been masked yet
         data["stdout"] = masker.sanitise(data["stdout"])
     message = masker.sanitise(result.message)[:MAX_MESSAGE_LENGTH]
     result = replace(result, message=message, output=masker.sanitise(result.output), data=data)
@@ -115,7 +118,10 @@ def finalise_result(result: JobResult, kind: JobKind, masker: Masker) -> JobResu
 def deliver_result(
     client: PortalClient, job_id: str, result: JobResult, *, claim: str = "", deadline: float = float("inf")
 ) -> None:
-    """Send the result until the portal acknowledges or refuses it, or the monotonic deadline passes."""
+    """Send the result until the portal acknowledges or refuses it, or the monotonic deadline passes.
+
+    `claim` is the token with which the runner asked to start the job. Read-only jobs have none.
+    """
     for attempt, delay in enumerate(generate_retry_delays()):
         try:
             client.post(f"jobs/{job_id}/result", {**asdict(result), "claim": claim})
