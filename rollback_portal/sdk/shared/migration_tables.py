@@ -73,7 +73,7 @@ class StrictTool:
     accepts_higher_versions: bool = False
 
     def list_refused_entries(self, old_entries: Sequence[str], new_entries: Sequence[str]) -> list[str]:
-        """Return those of `new_entries` that make the tool fail in code that knows only `old_entries`."""
+        """Return the migrations in `new_entries` that make the tool fail when the code contains only `old_entries`."""
         if not self.accepts_higher_versions:
             return list(new_entries)
         # The tool tolerates unknown versions above the latest one that it knows, but not those below.
@@ -140,7 +140,8 @@ def run_migration_check(run_query: QueryFunction, check_name: str, params: Mappi
 def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision: str = "") -> bool | None:
     """Return whether the history rows contain the migration, or None if they are inconclusive.
 
-    Alembic stores only its head, so absence is conclusive only if that equals `head_revision`.
+    Alembic stores only its latest revision, so a missing migration may still be applied. It counts as reverted only if
+    the stored revision is `head_revision`, the one that the caller expects after reverting.
     """
     # "found_in" is the history table's name, and "held" is one of its rows as JSON.
     records = [(str(row["found_in"]), row["held"]) for row in rows]
@@ -164,6 +165,7 @@ def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
         if latest_version.isdigit() and migration_number.isdigit():
             return int(latest_version) >= int(migration_number)
 
+    # Each tool's formats build the migration's name from its columns, as in "{app}.{name}" for Django.
     columns = defaultdict(str, record)  # a missing column formats as an empty string
     for name_format in MIGRATION_NAME_FORMATS[table]:
         name = name_format.format_map(columns)

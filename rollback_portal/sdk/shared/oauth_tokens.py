@@ -87,7 +87,7 @@ def _fetch_token(request: TokenRequest) -> AccessToken:
     secrets = {**request.other_credentials, **form_secrets}
     access = ConnectionConfig(base_url="", settings={}, credentials=secrets, runner=request.runner)
 
-    response = client.read(access, "", method="POST", form=request.form)
+    response = client.read(access, "", method="POST", form=request.form)  # the client's base URL is the token endpoint
     if response.status in (400, 401):
         error_body = response.json()
         raw_error = dig(error_body, "error_description") or dig(error_body, "error") or ""

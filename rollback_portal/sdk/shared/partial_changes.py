@@ -12,10 +12,7 @@ from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
 
 
 def mark_partial(outcome: Outcome, completed: str) -> Outcome:
-    """Return a failed outcome as a partial change. `completed` is a sentence that states what was changed.
-
-    The message of a rejection says that nothing was changed, so it is rebuilt from the cause.
-    """
+    """Rewrite a failed outcome to report that earlier requests took effect, as the sentence `completed` describes."""
     cause = get_cause(outcome)
     if cause is None:  # not a failure
         return outcome
@@ -27,6 +24,7 @@ def mark_partial(outcome: Outcome, completed: str) -> Outcome:
     elif outcome.kind is OutcomeKind.AMBIGUOUS or outcome.partial:
         failure = outcome.message
     else:
+        # A rejection's own message says that nothing was changed, so build a new one from its cause.
         status = f" ({cause.status})" if cause.status else ""
         quote = f": “{cause.provider_message}”" if cause.provider_message else ""
         failure = f"The next request was rejected{status}{quote}."
@@ -34,7 +32,10 @@ def mark_partial(outcome: Outcome, completed: str) -> Outcome:
 
 
 def continue_after_change(completed: str, send: Callable[[], Outcome]) -> Outcome:
-    """Call `send`, which follows a request that took effect. Any failure is returned as a partial change."""
+    """Call `send` after an earlier request has taken effect, and report any failure as a partial change.
+
+    `completed` is a sentence that describes what has already changed.
+    """
     try:
         outcome = send()
     except NotSentError as error:
@@ -44,5 +45,6 @@ def continue_after_change(completed: str, send: Callable[[], Outcome]) -> Outcom
     except (ResponseLostError, InvalidResponseError) as error:
         outcome = response_lost_outcome(error)
     except ProviderError as error:
+        # With partial=True, mark_partial keeps this message instead of rebuilding it.
         outcome = Outcome(OutcomeKind.REJECTED, str(error), cause=error.cause, partial=True)
     return mark_partial(outcome, completed)

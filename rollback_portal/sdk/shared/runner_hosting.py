@@ -114,21 +114,21 @@ class RunnerHostingProvider(BaseHostingProvider):
         except ProviderError as error:
             return [Finding.from_error(error, "target")]
         is_healthy = status.current and not status.problem
-        findings = [Finding("ok" if is_healthy else "warning", status.summary, "live")]
-        if status.pin:
-            findings.append(Finding("warning", status.pin.reason, "hold"))
+        findings = [Finding("ok" if is_healthy else "warning", status.summary, code="live")]
+        if status.pin:  # new deployments are blocked on the server
+            findings.append(Finding("warning", status.pin.reason, code="hold"))
         targets = [release for release in status.deployments if release.ready and release.reference != status.current]
         target_count = str(len(targets)) if targets else "none yet"
         message = f"Other releases available as rollback targets: {target_count}."
-        findings.append(Finding("ok" if targets else "warning", message, "targets"))
+        findings.append(Finding("ok" if targets else "warning", message, code="targets"))
         return findings
 
     def get_handler(self, action: str) -> ActionHandler:
         if action == DRAIN_RELEASE.name:
-            return ActionHandler(self._observe_drain, self._confirm_drained)
+            return ActionHandler(observe=self._observe_drain, apply=self._confirm_drained)
         return ActionHandler(
-            self._observe_switch,
-            self._run_switch,
+            observe=self._observe_switch,
+            apply=self._run_switch,
             resolve_parameters=self._review_switch,
             inverse_of=partial(build_inverse, self.action(action)),
             list_lasting_effects=lambda call: self.lasting_effects,
@@ -153,17 +153,18 @@ class RunnerHostingProvider(BaseHostingProvider):
     def _observe_switch(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
     ) -> Observation:
-        """Compare the current release with the call's. A release with a problem is never the desired state."""
+        """Report whether the release that the call switches to is running and healthy."""
         status = self._fetch_status(access)
         reference = status.resolve(call.parameters["deployment"])
         is_live_and_healthy = status.current == reference and not status.problem
-        # A roll-forward is not complete while an earlier rollback's hold on the server still blocks its release.
+        # A rollback leaves a hold on the server that blocks the newer release. Promoting it must also lift that hold.
         must_lift_hold = call.action == PROMOTE.name and status.blocked_release == reference
         is_desired = is_live_and_healthy and not must_lift_hold
         state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
         return Observation(state, status.summary, {"live": status.current}, as_of=datetime.now(UTC))
 
     def _observe_drain(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+        """Report whether the call's release is drained. That is the desired state, reached once another one runs."""
         status = self._fetch_status(access)
         if not status.current:
             return Observation(ObservedState.UNREADABLE, status.summary)
@@ -207,7 +208,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         return HostedDeployments(deployments, is_complete=len(deployments) < MAX_RELEASES)
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
-        """Return the results of `live` and `pinned` from one job."""
+        """Return the live release and the pin that blocks new deployments, if any, from one runner job."""
         status = self._fetch_status(access)
         runner_name = runner_jobs.get_runner(access).get_status().name
         live = LiveRelease(
@@ -231,6 +232,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         return runner_jobs.read_from_runner(access, job)
 
     def _fetch_status(self, access: ConnectionConfig) -> TargetStatus:
+        """Ask the runner for the server's releases, which one is running, and whether the server is pinned to one."""
         data = self._read(access, "status")
         try:
             deployments = tuple(_parse_release(release) for release in data["releases"][:MAX_RELEASES])
@@ -244,7 +246,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             if not hold:
                 return status
 
-            blocked_release = sanitise_text(hold["blocked_release"])
+            blocked_release = sanitise_text(hold["blocked_release"])  # what would run without the pin
             pending_release = sanitise_text(hold.get("pending_release"))  # pinned, but not running
             pinned_release = pending_release or status.current
             pin = ProductionPin(pinned_release, parse_timestamp(hold["since"]), str(hold["reason"]))
@@ -279,7 +281,10 @@ def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
 
 
 def _classify_exit(result: JobResult) -> Outcome:
-    """Classify a job that ran to its end. A target sets `changed` if it knows that a failed job changed something."""
+    """Return the outcome of a finished runner job.
+
+    A failed job is a partial change if its result reports `changed`. Otherwise its effect is unknown.
+    """
     evidence = runner_jobs.build_evidence(result)
     if result.exit_code == 0:
         return Outcome(OutcomeKind.SUCCEEDED, result.message or "The runner switched the release.", evidence=evidence)

@@ -36,16 +36,19 @@ def build_token_request(smtp_host: str, options: Mapping[str, str]) -> TokenRequ
     client = {"client_id": options["client_id"], "client_secret": options["client_secret"]}
     if method == GOOGLE:
         return TokenRequest(
-            "Google",
-            options.get("token_url") or "https://oauth2.googleapis.com/token",
-            {**client, "grant_type": "refresh_token", "refresh_token": options["refresh_token"]},
-            "Check the client ID and client secret. If the refresh token has expired or was revoked, create a new one.",
+            server_name="Google",
+            url=options.get("token_url") or "https://oauth2.googleapis.com/token",
+            form={**client, "grant_type": "refresh_token", "refresh_token": options["refresh_token"]},
+            advice=(
+                "Check the client ID and client secret. If the refresh token has expired or was revoked, create a new "
+                "one."
+            ),
         )
     tld = "us" if smtp_host.lower().endswith(".office365.us") else "com"  # the US government cloud (GCC High)
     tenant = quote(options["tenant"], safe="")
     return TokenRequest(
-        "Microsoft Entra ID",
-        options.get("token_url") or f"https://login.microsoftonline.{tld}/{tenant}/oauth2/v2.0/token",
-        {**client, "grant_type": "client_credentials", "scope": f"https://outlook.office365.{tld}/.default"},
-        "Check the tenant, client ID and client secret. Client secrets expire.",
+        server_name="Microsoft Entra ID",
+        url=options.get("token_url") or f"https://login.microsoftonline.{tld}/{tenant}/oauth2/v2.0/token",
+        form={**client, "grant_type": "client_credentials", "scope": f"https://outlook.office365.{tld}/.default"},
+        advice="Check the tenant, client ID and client secret. Client secrets expire.",
     )

@@ -62,14 +62,15 @@ class SmtpReply:
         """Classify the reply. Some servers postpone sender checks until RCPT or DATA, so the command is not enough."""
         if 200 <= self.code < 300:
             return ReplyKind.ACCEPTED
-        if self.code < 500:
+        if self.code < 500:  # a temporary failure
             affects_session = self.command == "MAIL" or self.code == SERVICE_CLOSING
             return ReplyKind.UNAVAILABLE if affects_session else ReplyKind.DEFERRED
 
-        status = self.enhanced_status
+        status = self.enhanced_status  # such as "5.1.1"
         has_sender_error_code = self.code == AUTH_REQUIRED or status in SENDER_STATUSES
         if self.command == "MAIL" or has_sender_error_code:
             return ReplyKind.SENDER_REJECTED
+        # After DATA, Microsoft 365 uses these mailbox statuses for the sender's own mailbox.
         if self.command == "DATA" and status in SENDER_MAILBOX_STATUSES:
             return ReplyKind.SENDER_REJECTED
         if self.command == "RCPT" and status in UNKNOWN_MAILBOX_STATUSES:

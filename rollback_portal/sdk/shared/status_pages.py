@@ -77,7 +77,7 @@ def build_status_page_actions(
         title="Create a status page incident",
         parameters=(Parameter("name", "Name"), BODY, initial_status, *create_options),
         risk=Risk.SAFE,
-        idempotency_class=IdempotencyClass.FINDABLE,
+        idempotency_class=IdempotencyClass.FINDABLE,  # after a lost response, the result can be found by its marker
         undo=f"Resolve the incident or delete it in {provider_name}. Subscribers have already been notified.",
         usual_seconds=2,
         timeout_seconds=180,
@@ -95,7 +95,7 @@ def build_status_page_actions(
         name="resolve",
         title="Resolve a status page incident",
         parameters=(incident, BODY, *resolve_options),
-        idempotency_class=IdempotencyClass.ABSOLUTE,
+        idempotency_class=IdempotencyClass.ABSOLUTE,  # sets a state, so it is safe to repeat
         undo="Post an update with a different status. Subscribers have already been notified.",
     )
     component_status = replace(

@@ -79,7 +79,7 @@ def build_tracker_actions(
         name=SET_ISSUE_STATUS_ACTION,
         title="Set issue status",
         parameters=(issue, Parameter("status", "Status", help=help_texts.status)),
-        idempotency_class=IdempotencyClass.ABSOLUTE,
+        idempotency_class=IdempotencyClass.ABSOLUTE,  # sets a state, so it is safe to repeat
         undo="Restore the previous status.",
         inverse=SET_ISSUE_STATUS_ACTION,
         reversibility=Reversibility.AUTOMATIC,
@@ -100,7 +100,7 @@ def build_issue_status_inverse(call: ActionCall, baseline: Observation) -> Actio
     """Return the call that restores an issue's previous status, or None if the call did not change it."""
     if call.action != SET_ISSUE_STATUS_ACTION:
         return None
-    had_other_status = baseline.state is ObservedState.OTHER
+    had_other_status = baseline.state is ObservedState.OTHER  # before the call, it was not in the requested status
     previous_status = baseline.identity.get("status")
     if not had_other_status or not previous_status:
         return None

@@ -82,5 +82,5 @@ def verify_from_observation(observation: Observation) -> Verification:
     """Return a verification that is satisfied once the desired state is observed."""
     summary = observation.summary
     if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, summary, (("done", summary),))
-    return Verification(VerificationStatus.NOT_YET, summary, (("running", summary),), cause=observation.cause)
+        return Verification(VerificationStatus.SATISFIED, summary, readings=(("done", summary),))
+    return Verification(VerificationStatus.NOT_YET, summary, readings=(("running", summary),), cause=observation.cause)

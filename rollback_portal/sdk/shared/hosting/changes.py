@@ -47,11 +47,11 @@ class ChangeSender:
         confirms: Callable[[Any], object] | None,
         **request_kwargs: Any,
     ) -> Response:
-        """Send one request, never twice, and return its successful response. Any failure ends the attempt.
+        """Send one request without retrying, and return its response. Raises if it fails or is not confirmed.
 
-        `operation` completes "the request to …". `done` states what the request changed, and is empty if users need not
-        know, as for a lease. `confirms` receives the JSON body and returns whether it is about the requested change;
-        pass None only if the response has no body.
+        - `operation`: a verb phrase for error messages, such as "switch traffic".
+        - `done`: a sentence that tells users what was changed. Empty for an internal request, such as taking a lock.
+        - `confirms`: checks that the JSON response describes the requested change. None only if there is no body.
         """
         response = self.api.mutate(self.access, self.attempt, method, path, **request_kwargs)
         if failure := self.classify_error(self.access, response, operation):
@@ -67,9 +67,11 @@ class ChangeSender:
         try:
             make_changes()
         except Exception as error:
+            # _get_outcome converts a ChangeFailedError and re-raises anything else.
             if not self.completed:
                 return _get_outcome(error)
-            # Earlier requests took effect, so report the failure as a partial change.
+            # Earlier requests took effect, so report a partial change. Passing a callable lets continue_after_change
+            # catch and classify a re-raised provider error too.
             return continue_after_change(" ".join(self.completed), partial(_get_outcome, error))
         message = " ".join(self.completed) or "No change was needed."
         return Outcome(OutcomeKind.SUCCEEDED, message, evidence=self.evidence)

@@ -103,14 +103,17 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         return HostedDeployments(state.releases, state.is_complete)
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
-        """Return the live release and the production pin, if any, from one read of the host."""
+        """Return the live release and the production pin, if any, from one read of the host.
+
+        Production is pinned if auto-promotion is off (`is_held`) and the host is configured to serve (`desired`) a
+        release other than the newest. If it serves the newest, the team simply promotes releases by hand.
+        """
         state = self._fetch_state(access)
         ready_references = [release.reference for release in state.releases if release.ready]  # newest first
         newest = ready_references[0] if ready_references else ""
-        # With auto-promotion off (`is_held`), an older release is a pin, and the newest means manual promotion.
         targets_older_release = bool(state.desired) and state.desired != newest
         is_pinned = state.is_held and targets_older_release
-        promotes_manually = None if is_pinned else state.is_held  # a pin hides the normal setting
+        promotes_manually = None if is_pinned else state.is_held  # unknown, as pinning itself turns auto-promotion off
 
         moving_to = state.desired if state.desired != state.live else ""
         is_traffic_split = len(state.shares) > 1
@@ -136,20 +139,22 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         try:
             findings = self.check_access(access, state)
         except ProviderError as error:
-            findings = [Finding("warning", f"The permissions could not be checked. {error}", "scopes")]
+            findings = [Finding("warning", f"The permissions could not be checked. {error}", code="scopes")]
 
         targets = [release for release in state.releases if _is_usable(release) and release.reference != state.live]
         target_count = str(len(targets)) if targets else "none"
         targets_message = f"Other releases available as rollback targets: {target_count}."
         return [
-            Finding("ok" if state.is_steady else "warning", f"Authenticated. {state.describe()}", "live"),
+            Finding("ok" if state.is_steady else "warning", f"Authenticated. {state.describe()}", code="live"),
             *findings,
-            Finding("ok" if targets else "warning", targets_message, "targets"),
+            Finding("ok" if targets else "warning", targets_message, code="targets"),
         ]
 
     def get_handler(self, action: str) -> ActionHandler:
-        """Return the shared handler. Rollback and promote also get a review at planning time and lasting effects."""
-        handler = ActionHandler(self._observe_state, self._apply_change, _verify_rollout, inverse_of=self._invert)
+        """Return the action's handler. Rollback and promote are also reviewed during planning."""
+        handler = ActionHandler(
+            observe=self._observe_state, apply=self._apply_change, verify=_verify_rollout, inverse_of=self._invert
+        )
         if action not in SWITCHES:
             return handler
         return replace(
@@ -166,11 +171,11 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             return ResolvedParameters(refusals=(str(error),))
         except MALFORMED_RESPONSE_ERRORS as error:
             raise self._build_malformed_error(error) from error
-        notes = [("ok", self.restores), ("ok", self._describe_next_release(goal))]
+        notes = [("ok", self.restores), ("ok", self._describe_next_release(goal))]  # (level, sentence) pairs
         is_traffic_split = len(state.shares) > 1
         if state.is_rolling_out and state.desired != goal.reference:
             notes.append(("warning", f"Another rollout is in progress. {state.describe()}"))
-        elif is_traffic_split and not review.refusals:
+        elif is_traffic_split and not review.refusals:  # a refusal blocks the plan, so the split would stay
             notes.append(("warning", f"{state.describe()} This step ends the split."))
         return replace(review, notes=(*notes, *review.notes))
 
@@ -182,6 +187,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         try:
             state = read_prerequisite(lambda: self._fetch_state(access))
             if get_standard_name(call.action) == actions.DRAIN_RELEASE.name:
+                # The host stops replaced releases itself, so only confirm that this one gets no traffic.
                 return actions.confirm_drained(self._compare(state, call))
             goal = self._get_goal(state, call)
             changes = ChangeSender(self.api, access, attempt, self.classify_error)
@@ -214,18 +220,19 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             label = f"the release {sanitise_text(reference)}" if reference else "a single release for all traffic"
             raise UnavailableReleaseError(f"{self.name} does not list {label}.")
         is_in_use = release.reference in (state.live, state.desired)
+        # The release that is live or configured to serve is accepted even if the host does not offer it as a target.
         if not _is_usable(release) and not is_in_use:
             raise UnavailableReleaseError(f"{self.name} cannot serve {state.get_label(reference)} again.")
         holds_new_releases = self.should_hold(state, call.action, release.reference)
         return Goal(call.action, release, holds_new_releases, call.parameters)
 
     def _compare(self, state: HostState[ResourceT], call: ActionCall) -> Observation:
-        """Compare the host's state with the call's goal."""
+        """Report whether the call has taken effect: new releases held back, or a release drained or made live."""
         if call.action == actions.HOLD_RELEASES.name:
             return _build_observation(state, {"held": state.is_held}, is_desired=state.is_held)
         reference = state.resolve(call.parameters.get("deployment", ""))
         if get_standard_name(call.action) == actions.DRAIN_RELEASE.name:
-            is_serving = reference in state.shares
+            is_serving = reference in state.shares  # traffic percentages by release
             is_traffic_known = bool(state.shares)
             is_drained = is_traffic_known and not is_serving
             return _build_observation(state, {"serves": is_serving}, is_desired=is_drained)
@@ -233,8 +240,8 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
 
     def _compare_switch(self, state: HostState[ResourceT], call: ActionCall, reference: str) -> Observation:
         """Observe how far the switch to a release has got: not requested, rolling out, partly applied or reached."""
-        is_requested = False
-        is_reached = False
+        is_requested = False  # the host has accepted the switch
+        is_reached = False  # the switch is complete
         if release := state.find(reference):
             holds_new_releases = self.should_hold(state, call.action, reference)
             goal = Goal(call.action, release, holds_new_releases, call.parameters)
@@ -242,7 +249,8 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             is_reached = goal.is_reached(state)
         is_unfinished = is_requested and not is_reached
 
-        # A change of the identity counts as drift. No single release is desired while traffic is split.
+        # These facts are compared between observations to detect changes made by others. `desired` is the release
+        # configured to get all traffic, and is empty while traffic is split.
         identity = {"live": state.desired} if state.desired else {"split": sorted(state.shares)}
         observation = _build_observation(state, identity, is_desired=is_reached)
         return replace(
@@ -253,9 +261,10 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         )
 
     def _describe_next_release(self, goal: Goal) -> str:
+        """Tell approvers whether later deployments will go live automatically after this step."""
         if goal.hold:
             return "New releases will not go live until you roll forward."
-        if self.pins and goal.action == actions.PROMOTE.name:
+        if self.pins and goal.action == actions.PROMOTE.name:  # on this host, promoting lifts a rollback's hold
             return "New releases will go live automatically again."
         return f"{self.name} does not hold new releases, so the next deployment replaces {goal.label}."
 
@@ -270,10 +279,11 @@ def _build_observation(state: HostState[object], identity: Mapping[str, object],
 
 
 def _get_failure_readings(state: HostState[object], reference: str) -> dict[str, str]:
+    """Return `{"failure": message}` if the latest rollout of this release failed, and otherwise an empty dict."""
     failure = state.failures.get(reference)
     if not failure:
         return {}
-    if state.desired == reference:  # the description already includes the failure
+    if state.desired == reference:  # describe() already reports a failure of the release configured to serve
         return {"failure": state.describe()}
     return {"failure": f"The rollout of {state.get_label(reference)} failed. {failure} {state.describe()}"}
 
@@ -283,5 +293,5 @@ def _verify_rollout(
 ) -> Verification:
     """Fail the verification if the host reports a failed rollout. Otherwise verify from the observed state."""
     if failure := observation.readings.get("failure"):
-        return Verification(VerificationStatus.VIOLATED, failure, (("failed", failure),))
+        return Verification(VerificationStatus.VIOLATED, failure, readings=(("failed", failure),))
     return verify_from_observation(observation)

@@ -41,10 +41,10 @@ class OciClient:
             )
 
     def check_image(self, image: ImageReference, known_manifest: Manifest | None = None) -> ImageCheck:
-        """Look up the image and, if it is an index, each of its platforms. Raises ProviderError."""
+        """Check that the image exists, including each platform of a multi-platform image. Raises ProviderError."""
         manifest = self._resolve_manifest(image, known_manifest)
         if manifest is None:
-            self._require_visible(image.repository)
+            self._require_visible(image.repository)  # a 404 can also mean that the repository is private
             return ImageCheck(ImagePresence.MISSING)
         missing_count = self._count_missing(image.repository, manifest.children)
         if not missing_count:
@@ -64,6 +64,7 @@ class OciClient:
         if media_type in IMAGE_TYPES:  # a single platform, so there are no children to list
             return Manifest(digest)
         if media_type in INDEX_TYPES and known_manifest:
+            # Reuse the platform list from an earlier lookup if the digest is the same.
             is_unchanged = known_manifest.digest == digest
             if is_unchanged and known_manifest.children:
                 return known_manifest

@@ -124,8 +124,8 @@ class RegistrySession:
     def _validate_realm(self, realm: str) -> None:
         """Raise ProviderError if the token service URL (realm) that the registry named is not safe to contact."""
         self._require_no_downgrade(realm)
-        # Anonymous, direct requests may go to any token service. A runner is restricted even without a password,
-        # because it reaches private hosts and may add its own token.
+        # Any token service is safe if no password is sent and the request is direct. A runner can reach private hosts
+        # and may add its own token, so its requests are always restricted.
         if not self.access.password and not self.access.route.runner:
             return
         trusted_urls = (self.access.url, self.access.token_url, TOKEN_SERVICES_BY_HOST.get(self.name))
@@ -155,7 +155,7 @@ class RegistrySession:
             headers["Authorization"] = authorisation
         route = self._choose_route(url)
         request = Request(self.name, method, url, headers, secrets=self._list_secrets(), route=route, read_only=True)
-        # The egress policy applies when connecting, so a URL that the registry chose must not reuse a connection.
+        # The egress policy is checked only on connecting, so use a new connection for redirects and token services.
         response = http_client.send(request, REQUEST_LIMITS, fresh=not self._is_registry(url))
         if response.status == 429:
             raise RateLimitedError(f"{self.name} is limiting the rate of requests.", get_retry_delay(response))
@@ -166,9 +166,9 @@ class RegistrySession:
         return response
 
     def _choose_route(self, url: str) -> Route:
-        """Return the network route for `url`, limited to public hosts if a public registry chose that URL.
+        """Return the network route for `url`, which may be a redirect or a token service named by the registry.
 
-        A public registry must not direct the portal to a private host, even one that the operator allows.
+        A public registry may send the portal only to public hosts, even if the operator allows some private ones.
         """
         route = self.access.route
         is_token_service = self.access.token_url and Origin.parse(url) == Origin.parse(self.access.token_url)
