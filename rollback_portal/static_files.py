@@ -80,8 +80,8 @@ class StaticFilesMiddleware(WhiteNoiseMiddleware):
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
         """Serve a static file, or pass the request on.
 
-        During an upgrade, pages of one version reach processes of another, and a checkout can change under a running
-        process. Such requests get the current file with `no-store`, so it is never cached under the wrong version.
+        Static URLs contain a version hash. During an upgrade, the requested version may differ from the files on disk.
+        The current file is then served with `no-store`, so that it is never cached under the wrong version.
         """
         requested_version, path = split_version(without_base_path(request.path_info))
         response: HttpResponseBase

@@ -36,7 +36,10 @@ def _start_watchdog() -> None:
 def _exit_on_failed_thread_start(
     failures: SimpleQueue[sys.UnraisableHookArgs], default_hook: Callable[[sys.UnraisableHookArgs], object]
 ) -> None:
-    """Exit the process if a report is about a thread that failed to start. Pass other reports to `default_hook`."""
+    """Exit the process if a thread dies while starting, because `Thread.start` would then block forever.
+
+    That happens when memory runs out. Other unraisable exceptions in `failures` are passed to `default_hook`.
+    """
     while True:
         unraisable = failures.get()
         message = unraisable.err_msg or ""

@@ -57,7 +57,10 @@ def get_request_limit(request: HttpRequest) -> int | None:
 @csrf_exempt
 @require_POST
 def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpResponse:
-    """Accept a webhook delivery. Idempotent: a duplicate only shows that its alerts are still firing."""
+    """Accept a webhook delivery for the connection identified by `source`.
+
+    Idempotent: a repeated delivery only signals that its alerts are still firing.
+    """
     scheme = webhooks.get_scheme_or_fallback(provider)
     result = _receive(request, provider, source)
     if isinstance(result, Rejection):
@@ -66,7 +69,8 @@ def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpRes
         if result.reason == RejectionReason.UNAUTHENTICATED:
             challenge = scheme.get_challenge(request.headers, request.GET.dict())
         if challenge:
-            response["WWW-Authenticate"] = challenge  # not recorded: the sender now retries with its credentials
+            # The sender will retry with its credentials, so this is not recorded as a rejection.
+            response["WWW-Authenticate"] = challenge
         else:
             detail = result.private_detail or " ".join(result.messages)
             rejections.record(provider, source, result.reason, detail)
@@ -75,7 +79,7 @@ def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpRes
     reply = result.reply
     if reply is None:  # the sender expects no particular body
         reply = json.dumps({"taken": result.is_new})
-    content_type = "application/json" if reply else "text/plain"
+    content_type = "application/json" if reply else "text/plain"  # an empty body is not valid JSON
     return HttpResponse(reply, status=scheme.success_status, content_type=content_type)
 
 
@@ -83,8 +87,8 @@ def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.Deliv
     """Verify and process a delivery. Return its result, or the reason for rejecting it."""
     limit = webhooks.get_body_limit(provider)
     body = request.read(limit + 1)
-    # Check Content-Length too: the body for an unknown source was already truncated, and the response must be the same
-    # as for a known source.
+    # Check Content-Length too. If `source` names no connection, the body was truncated before it got here, and the
+    # response must not reveal whether the connection exists.
     if len(body) > limit or _get_content_length(request) > limit:
         message = f"The request body must not exceed {limit} bytes."
         return Rejection(RejectionReason.TOO_LARGE, 413, "too_large", [message])
@@ -93,7 +97,7 @@ def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.Deliv
         return Rejection(RejectionReason.MALFORMED, 415, "encoded", [message])
     try:
         result = webhooks.receive(provider, source, request.headers, body, request.GET.dict())
-        if result.duplicate:
+        if result.duplicate:  # process its alerts again, because rules and incidents may have changed since
             alerts.handle_duplicate(result.duplicate.connection, result.duplicate.payload)
         return result
     except webhooks.InvalidSignatureError as error:

@@ -40,7 +40,7 @@ def start(poller: Poller) -> None:
 def diagnose_hang(poller: Poller) -> str:
     """Return why the worker must be restarted, or "".
 
-    A run that is within its deadline postpones the restart, which would interrupt its provider request.
+    No restart is requested while any rollback run is within its deadline, as that could interrupt a provider request.
     """
     if poller.stopping.is_set():
         return ""
@@ -49,7 +49,7 @@ def diagnose_hang(poller: Poller) -> str:
         return ""
     if self_test.has_stuck_run():
         return "A run is stuck past its deadline"
-    if poller.self_test.pending_seconds > MAX_STALL_SECONDS:
+    if poller.self_test.pending_seconds > MAX_STALL_SECONDS:  # the self-test job has been waiting too long
         return "The execution threads are stuck"
     if time.monotonic() - poller.polled_at > MAX_STALL_SECONDS + settings.ENGINE_POLL_SECONDS:
         return "The polling thread is stuck"
@@ -57,7 +57,7 @@ def diagnose_hang(poller: Poller) -> str:
 
 
 def _watch(poller: Poller) -> None:
-    """Keep the liveness file fresh, and exit the process once several checks in a row find it hung."""
+    """Keep the liveness file fresh, and exit once several consecutive checks find the worker hung."""
     failed_checks = 0
     while True:
         if settings.WORKER_LIVENESS_FILE:
@@ -69,6 +69,7 @@ def _watch(poller: Poller) -> None:
             failed_checks += 1
         else:
             failed_checks = 0
+        # A database outage also stalls the worker, but restarting would then lose the results waiting to be stored.
         if failed_checks >= MIN_FAILED_CHECKS and _is_database_reachable():
             logger.critical("%s. Exiting so that this worker can be restarted.\n%s", reason, _format_thread_stacks())
             os._exit(EXIT_HUNG)

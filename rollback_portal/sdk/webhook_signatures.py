@@ -152,7 +152,7 @@ class TimestampHeaderScheme(WebhookScheme):
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Return True if the signature covers the timestamp and body, and the timestamp is fresh."""
         timestamp = headers.get(self.stamp_header, "")
-        signed_prefix = self.before.format(stamp=timestamp)
+        signed_prefix = self.before.format(stamp=timestamp)  # `before` is a template, such as "v0:{stamp}:"
         signed_bytes = signed_prefix.encode("utf-8", "replace") + body
         has_valid_signature = self.signs(headers.get(self.header, ""), signed_bytes, secret)
         return has_valid_signature and is_fresh(timestamp, now)

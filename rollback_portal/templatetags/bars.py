@@ -31,7 +31,10 @@ def time_bar(
     since: datetime | None = None,
     kind: str = "step",
 ) -> SafeString:
-    """Draw elapsed against typical seconds; the full width is the timeout. With `since` the bar advances live."""
+    """Draw a progress bar of elapsed time, with a tick at the typical duration and the timeout as its full width.
+
+    `state` and `kind` select its colour. With a start time in `since`, the browser keeps it advancing.
+    """
     elapsed_seconds = formatting.to_seconds(elapsed or 0)
     typical_seconds = formatting.to_seconds(typical or 0)
     limit_seconds = formatting.to_seconds(timeout or 0)
@@ -61,7 +64,7 @@ def _render_typical_tick(typical: float, limit: float) -> SafeString | str:
 
 
 def clock_bar(since: datetime, until: datetime, then: datetime | None = None) -> SafeString:
-    """Draw a countdown bar that empties from `since` to `until`, and then again until `then`."""
+    """Draw a countdown bar that empties from `since` to `until`. It restarts if there is a second deadline, `then`."""
     remaining_seconds = (until - timezone.now()).total_seconds()
     total_seconds = (until - since).total_seconds()
     remaining_percent = clamp_percent(remaining_seconds, total_seconds)
@@ -85,10 +88,12 @@ def recovery_rail(
     marks: Iterable[Mapping[str, Any]] = (),
     now_label: str = "now",
 ) -> SafeString:
-    """Draw the recovery window with elapsed time, projection, target and deadline, and a warning if late.
+    """Draw an incident's recovery timeline as a horizontal SVG bar, with a warning above it if recovery is late.
 
-    `end` is the deadline and `healthy` the projected recovery time. If the clock has stopped, `now` is when it did,
-    and `now_label` names that moment.
+    - `end` is the deadline (RTO), and `target` an optional target recovery time.
+    - `healthy` is the projected recovery time.
+    - `marks` are events, each with `at` and `label`, drawn as ticks.
+    - The bar is filled up to `now`. For a finished timeline, pass its end time and a matching `now_label`.
     """
     to_percent = _build_scale(start, end)
     now_x = to_percent(now)
@@ -183,7 +188,10 @@ def _render_top_labels(
 def _render_label_pair(
     now: datetime, healthy: datetime, now_x: float, healthy_x: float, label_width: float
 ) -> SafeString:
-    """Render the "now" and "healthy" labels without overlap. `label_width` is in percent of the rail."""
+    """Render the labels for now and for the projected recovery time (`healthy`) so that they do not overlap.
+
+    Positions and `label_width` are percentages of the timeline's width.
+    """
     healthy_text = format_html("healthy {}", times.render_svg_time(healthy))
     if healthy_x - now_x >= label_width:
         return _render_now_label(now, now_x) + _render_text(healthy_x, TOP_LABEL_Y, healthy_text)
@@ -281,6 +289,6 @@ def impact_bar(segments: Iterable[Mapping[str, Any]], start: datetime, end: date
     return format_html(
         '<svg class="impact" width="100%" height="12" role="img" aria-label="{}">'
         '<rect class="track" width="100%" height="12"/>{}</svg>',
-        "; ".join(descriptions) or ALL_THE_TIME,
+        "; ".join(descriptions) or ALL_THE_TIME,  # the label for "no downtime"
         rects,
     )

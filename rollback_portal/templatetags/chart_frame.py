@@ -61,11 +61,12 @@ def build_frame(
     now: datetime,
     max_value: float | None,
 ) -> ChartFrame:
-    """Choose scales that fit the readings, limit and events. Events long before the readings are left out."""
+    """Choose the chart's time and value ranges to fit the points, the threshold (`limit`) and the events."""
     first_reading_at, _ = points[0]
     last_reading_at, _ = points[-1]
     span = max(now - first_reading_at, timedelta(minutes=2))
 
+    # Extend the time axis to the left for events shortly before the first reading. Older events are left out.
     start = first_reading_at
     earliest_event_at = first_reading_at - span * MAX_EVENT_LEAD
     for event in events:
@@ -85,7 +86,7 @@ def build_frame(
 
 
 def _choose_max_value(values: Sequence[float], limit: float | None) -> float:
-    """Return the lowest round top of the value axis, up to 100, that fits the values and leaves room over the limit."""
+    """Return a round maximum for the y-axis, at most 100, that fits the values and is well above the threshold."""
     limit_with_headroom = limit * 1.4 if limit else 0
     peak = max([*values, limit_with_headroom])
     for step in GRID_STEPS:

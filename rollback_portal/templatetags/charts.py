@@ -39,11 +39,13 @@ def error_chart(
     across: float = DEFAULT_WIDTH_PX,
     is_current: bool = True,
 ) -> SafeString:
-    """Draw values over time with a limit and events. `points` are `(timestamp, value or None)`, oldest first.
+    """Draw an SVG line chart of `points`, which are `(timestamp, value or None)` pairs, oldest first.
 
-    `across` is the approximate width in pixels, used to keep labels from overlapping or being clipped. An event is
-    `{at, label, rest, short, kind, dotted}`; only `at` and `label` are required. The last point is labelled with its
-    value only if it `is_current`.
+    - `events` become vertical markers. Each has `at` and `label`, and optionally `rest` (text after the label), `short`
+      (the label on phones) and `dotted` (the line style).
+    - `limit` is a threshold line, and `upper` a fixed maximum for the y-axis.
+    - `across` is the approximate width in pixels, used to keep labels from overlapping or being clipped.
+    - `is_current` labels the last point with its value.
     """
     if not points:
         return mark_safe('<p class="note chart-none">No data yet.</p>')  # nosec B308 B703 # constant markup
@@ -192,16 +194,17 @@ class _LabelPosition(NamedTuple):
 
 
 def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame, chart_width: float) -> SafeString:
-    """Render event markers with labels on two alternating rows. A label that does not fit is only in the table."""
+    """Render each event's marker, with the labels on two alternating rows. A label that does not fit is omitted."""
     free_from = [0.0, 0.0]  # for each row, the pixel at which its free space starts
     markers = []
     for index, event in enumerate(events):
         x = frame.x(event["at"])  # percent
         x_px = x * chart_width / 100
-        suffix = event.get("rest", "")
-        label_length = len(f"{event['label']} {suffix} 00:00")
+        suffix = event.get("rest", "")  # optional text after the label
+        label_length = len(f"{event['label']} {suffix} 00:00")  # "00:00" stands for the event's time
         label_width = CHARACTER_WIDTH_PX * label_length + LABEL_PADDING_PX
 
+        # Put the label to the left of its marker if it would otherwise run into the next event.
         is_last = index == len(events) - 1
         next_x = 200.0 if is_last else frame.x(events[index + 1]["at"])  # 200% is far beyond the right edge
         gap_px = (next_x - x) * chart_width / 100
@@ -220,7 +223,10 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
 def _place_label(
     x: float, width: float, preferred_row: int, free_from: Sequence[float], chart_width: float, *, prefer_left: bool
 ) -> _LabelPosition | None:
-    """Return the row and anchor at which a label fits, or None. `free_from` is where each row's free space starts."""
+    """Return the row (0 or 1) and SVG text anchor at which a label fits next to `x`, or None.
+
+    `free_from[row]` is where that row's free space starts. All positions are in pixels.
+    """
     anchors = ("end", "start") if prefer_left else ("start", "end")
     other_row = 1 - preferred_row
     for anchor, row in product(anchors, (preferred_row, other_row)):
@@ -248,7 +254,7 @@ def _render_event_marker(
     if position is None:
         return line
 
-    suffix = event.get("rest", "")
+    suffix = event.get("rest", "")  # optional text after the label
     return line + format_html(
         '<text x="{x}%" y="{y}" dx="{dx}" text-anchor="{anchor}" class="event-word">'
         '<tspan class="strong wide-only">{label}</tspan><tspan class="strong phone-only">{short_label}</tspan>'
@@ -272,7 +278,7 @@ def _get_short_label(event: Mapping[str, Any]) -> str:
     if event.get("short"):
         return str(event["short"])
     words = label.split(" ")
-    # A dotted event's label, such as "Rollback sent", has its key word at the end.
+    # Events drawn with a dotted line have labels such as "Rollback sent", whose last word is the distinctive one.
     key_word = words[-1] if event.get("dotted") else words[0]
     return key_word.capitalize()
 
@@ -346,7 +352,7 @@ def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], 
         text = "no data" if value is None else _with_unit(f"{value:.1f}", unit)
         rows.append(_TableRow(timestamp, text))
     for event in events:
-        suffix = event.get("rest", "")
+        suffix = event.get("rest", "")  # optional text after the label
         rows.append(_TableRow(event["at"], f"{event['label']} {suffix}"))
     rows.sort(key=lambda row: row.timestamp)
 

@@ -258,8 +258,11 @@ MARKS: dict[str, dict[str, Mark]] = {
 
 
 def get_mark(state: object, kind: str) -> Mark:
-    """Return the mark of a state. An unlisted state gets the unknown mark, labelled with its name."""
-    name = str(getattr(state, "value", state))
+    """Return the icon, colour and label for a state of a `kind` of object, such as "step".
+
+    An unlisted state gets the "unknown" icon and colour, and its own name as the label.
+    """
+    name = str(getattr(state, "value", state))  # accepts an enum member or a string
     if name in MARKS[kind]:
         return MARKS[kind][name]
     label = name.replace("_", " ").capitalize()

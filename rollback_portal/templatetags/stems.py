@@ -24,16 +24,17 @@ class _Column(NamedTuple):
 
 
 def stem_chart(stems: Sequence[tuple[str, MetricResult]], id: str) -> SafeString:
-    """Draw `(label, metric)` pairs, oldest first. A period without data has no stem.
+    """Draw an SVG lollipop chart of one metric from `(period label, result)` pairs, oldest first.
 
-    A dot has met its target and a diamond has not. The thin line above it extends to the 90th percentile.
+    Each period with data gets a vertical line (stem), topped by a dot if it met the target and a diamond if it did not.
+    A thinner line continues to the 90th percentile.
     """
     columns = []
     for index, (label, result) in enumerate(stems):
         centre_x = round(100 * (index + 0.5) / len(stems), 2)
         columns.append(_Column(centre_x, label, result))
     measured_columns = [column for column in columns if column.result.value is not None]
-    first_result = columns[0].result
+    first_result = columns[0].result  # supplies the chart's title and target line
     max_value = _choose_max_value([column.result for column in columns])
 
     rendered_stems = [_render_stem(column.x, column.result, max_value) for column in measured_columns]

@@ -79,7 +79,10 @@ def render_timestamp(timestamp: datetime | None, style: str = "time") -> SafeStr
 
 
 def countdown(until: datetime | None, style: str = "clock", then: datetime | None = None) -> SafeString | str:
-    """Render a live countdown: `2:48`, or `50m 36s` in the `duration` style. It continues to `then` if given."""
+    """Render a live countdown to `until`: `2:48`, or `50m 36s` in the `duration` style.
+
+    `then` is an optional second deadline, which the browser counts down to once `until` has passed.
+    """
     if until is None or until == "":
         return "–"
     remaining = max(until - timezone.now(), timedelta(0))

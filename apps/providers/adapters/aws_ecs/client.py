@@ -63,7 +63,7 @@ def list_history(access: ConnectionConfig) -> list[tuple[Json, Json]]:
     if not deployments:
         return []
     includes_oldest = not page.get("nextToken")
-    if includes_oldest:
+    if includes_oldest:  # ECS keeps only 90 days of deployments, so add the revisions that the oldest one replaced
         deployments = _list_predecessors(access, deployments[0], subject) + deployments
 
     arns = list(dict.fromkeys(deployment["targetServiceRevisionArn"] for deployment in deployments))
@@ -89,7 +89,10 @@ def describe_task_definition(access: ConnectionConfig, name: str) -> Json | None
 
 
 def _list_predecessors(access: ConnectionConfig, oldest: Json, subject: str) -> list[Json]:
-    """Return what the oldest listed deployment replaced, because ECS lists only the last 90 days."""
+    """Return stub deployments for the service revisions that the `oldest` listed deployment replaced.
+
+    ECS lists only the last 90 days of deployments, so those revisions would otherwise be missing from the history.
+    """
     body = {"serviceDeploymentArns": [oldest["serviceDeploymentArn"]]}
     details = ECS.call(access, "DescribeServiceDeployments", body, subject)["serviceDeployments"]
     sources = [source for detail in details for source in detail.get("sourceServiceRevisions", [])]

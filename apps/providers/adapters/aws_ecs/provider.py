@@ -94,7 +94,10 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the accounts that identify the service. An explicit AWS endpoint also counts as the default one."""
+        """Return the identities used to detect that two connections refer to the same ECS service.
+
+        A connection with an explicit AWS endpoint URL must also match one that leaves the URL at its default.
+        """
         accounts = super().accounts(access)
         if AWS_ENDPOINT_RE.fullmatch(normalise_url(access.base_url)):
             default_endpoint_accounts = super().accounts(replace(access, base_url=""))
@@ -120,8 +123,9 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
         return releases.read_state(access)
 
     def switch(self, access: ConnectionConfig, state: ServiceState, goal: Goal, changes: ChangeSender) -> None:
-        """Update the service's task definition, after registering a copy if the original cannot be used."""
-        if state.desired == goal.reference and goal.reference not in state.failures:
+        """Deploy the task definition of the release in `goal`, or a new copy of it if the original cannot be used."""
+        is_already_requested = state.desired == goal.reference
+        if is_already_requested and goal.reference not in state.failures:
             return
         target = choose_target(access, state.resource, goal)
         if target.refusal:
@@ -135,7 +139,8 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
 
         body: Json = {**client.get_service_key(access), "taskDefinition": arn}
         if arn == state.resource.service["taskDefinition"]:
-            body["forceNewDeployment"] = True  # its deployment failed, and ECS ignores an update that changes nothing
+            # This retries a failed deployment. ECS would otherwise ignore an update that changes nothing.
+            body["forceNewDeployment"] = True
         changes.send(
             "POST",
             "/",
@@ -146,7 +151,7 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
         )
 
     def review(self, access: ConnectionConfig, state: ServiceState, goal: Goal) -> ResolvedParameters:
-        """Report a missing image, a copy that will be registered, changed variables and what may undo the switch."""
+        """Check a planned deployment of `goal`, and return the reason to refuse it or the warnings for its plan."""
         target = choose_target(access, state.resource, goal)
         if target.refusal:
             return ResolvedParameters(refusals=(target.refusal,))
@@ -165,7 +170,10 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
         return ResolvedParameters(notes=[("warning", warning) for warning in warnings if warning])
 
     def check_access(self, access: ConnectionConfig, state: ServiceState) -> list[Finding]:
-        """Name the AWS identity, and report settings that affect a rollback. ECS has no dry run for permissions."""
+        """Report the AWS identity in use, and warn about service settings that affect a rollback.
+
+        Write permissions are not tested, because ECS has no dry run.
+        """
         warnings = list(_list_service_warnings(state.resource.service))
         container_name = str(access.settings.get("container") or "").strip()
         definitions = state.resource.list_definitions(state.desired)
@@ -194,10 +202,10 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
 def _register_copy(access: ConnectionConfig, copy: Json, goal: Goal, changes: ChangeSender) -> str:
     """Register a copy of a task definition and return its ARN. Reuse the copy from an earlier attempt, if any."""
     latest = read_prerequisite(lambda: client.describe_task_definition(access, copy["family"]))
-    origin, _, _ = goal.reference.partition("@")  # the reference is family:revision[@digest]
+    source_revision, _, _ = goal.reference.partition("@")  # the reference is family:revision[@digest]
     if latest:
         is_same_content = task_definitions.hash_content(latest) == task_definitions.hash_content(copy)
-        if is_same_content and task_definitions.get_origin(latest) == origin:
+        if is_same_content and task_definitions.get_origin(latest) == source_revision:
             return str(latest["taskDefinitionArn"])
     response = changes.send(
         "POST",
