@@ -167,8 +167,9 @@ def send(
     permit: Callable[[], bool] = always_permitted,
     fresh: bool = True,
 ) -> Response:
-    """Send one request and return the response, whatever its status. `fresh` bypasses keep-alive.
+    """Send one request and return the response, whatever its status.
 
+    `permit` is called just before sending, and stops the request by returning False. `fresh` forces a new connection.
     Raises NotSentError or ResponseLostError; their messages contain no secrets.
     """
     limits = limits or Limits()
@@ -189,7 +190,7 @@ def send(
 def _send_through_runner(
     runner: RunnerChannel, request: Request, limits: Limits, permit: Callable[[], bool]
 ) -> Response:
-    """Have a runner send the request. Raises NotSentError or ResponseLostError, as a direct request does."""
+    """Have a runner, an agent in the user's network, send the request. Raises NotSentError or ResponseLostError."""
     limits = replace(limits, max_bytes=min(limits.max_bytes, runner_transport.MAX_RESPONSE_BYTES))
     validated_url = _build_httpx_request(request).url
     routed_request = runner_transport.RoutedRequest(
@@ -201,7 +202,8 @@ def _send_through_runner(
         ca_pem=request.route.authority,
         client_pem=request.route.client_certificate,
     )
-    # A runner asks for permission only before a mutation, so a request with its own `permit` must count as one.
+    # `permit` is a last check that may stop the request. It is consulted only for a mutation, so a read that has its
+    # own `permit` is sent as one.
     is_read = request.read_only and permit is always_permitted
     mutation = None if is_read else runner_transport.Mutation(request.attempt_id, limits.total_seconds, permit)
 
@@ -222,7 +224,11 @@ def _send_through_runner(
 
 
 def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool], fresh: bool) -> Response:
-    """Send the request from this machine, and report a failure as either not sent or response lost."""
+    """Send the request from this machine, and report a failure as either not sent or response lost.
+
+    `permit` is called just before the first byte, and stops the request by returning False. `fresh` disables reuse of
+    connections.
+    """
     started_at = time.monotonic()
     exchange = transport.Exchange(
         started_at + limits.total_seconds,
@@ -253,9 +259,11 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
 
 
 def _perform_request(request: Request, limits: Limits, started_at: float, fresh: bool) -> Response:
+    """Send the request and read its response. With `fresh`, use a new connection instead of a kept-alive one."""
     httpx_request = _build_httpx_request(request)
     keepalive_connections = 0 if fresh else 20
-    http_transport = _get_transport(keepalive_connections, request.route.authority, request.route.client_certificate)
+    ca_pem = request.route.authority
+    http_transport = _get_transport(keepalive_connections, ca_pem, request.route.client_certificate)
     response = http_transport.handle_request(httpx_request)
     try:
         body = _read_body(request, response.headers, response.stream, limits)  # type: ignore[arg-type]  # a sync stream
@@ -322,10 +330,12 @@ class _GuardedTransport(httpx.HTTPTransport):
     """The httpx transport, with a connection pool that enforces the egress policy."""
 
     def __init__(self, kept_alive: int, authority: str, client_certificate: str) -> None:
+        """Keep up to `kept_alive` idle connections. `authority` is the PEM of the only CA to trust, if any."""
         context = certificates.create_ssl_context(authority)
         if client_certificate:
             certificates.load_client_certificate(context, client_certificate)
         super().__init__(verify=context, trust_env=False)
+        # Replace httpx's pool with one whose connections are checked against the egress policy.
         self._pool = transport.create_guarded_pool(context, max_keepalive=kept_alive)
 
 

@@ -83,7 +83,10 @@ def _parse_reset_header(text: str, now: float) -> float | None:
 
 
 def get_retry_delay(response: Response) -> float | None:
-    """Return the delay that a response requests. Reset headers are on every response, so they count only on 429."""
+    """Return the seconds to wait before a retry, if the response says.
+
+    Providers send rate limit reset headers even when the limit is not reached, so those count only with status 429.
+    """
     headers = response.headers
     if response.status != 429:
         headers = {name: value for name, value in headers.items() if name not in RESET_HEADERS}
@@ -156,14 +159,17 @@ def classify_error_response(
     """Classify a non-2xx response by its status code alone.
 
     `operation` completes "the request to …". `error_text` is the provider's error text, already redacted. `unchanged`
-    states what a rejection left untouched; a step that sends several requests must narrow it to this request.
+    is the sentence that follows a rejection. Override it if earlier requests of the same step did change something.
     """
     outcome = _classify_status(response, operation, error_text, unchanged)
     return replace(outcome, cause=ErrorCause.from_status(response.status, error_text))
 
 
 def _classify_status(response: Response, operation: str, error_text: str, unchanged: str) -> Outcome:
-    """Map an error status to an outcome. `unchanged` is a sentence, without its full stop, on what was not changed."""
+    """Map an error status to an outcome: retry later, rejected, or ambiguous if the request may have taken effect.
+
+    `unchanged` is a sentence without its full stop, such as "Nothing was changed".
+    """
     detail = f" Response: “{error_text}”." if error_text else ""
     summary = (
         f"{response.name} returned {response.status} {_get_status_phrase(response.status)} for the request to "
@@ -199,6 +205,7 @@ def get_cause(outcome: Outcome) -> ErrorCause | None:
             return ErrorCause.from_status(outcome.status)
         return ErrorCause(ErrorCategory.NO_RESPONSE)
 
+    # What remains is a definitive or a temporary rejection.
     category = CATEGORY_BY_STATUS.get(outcome.status or 0, ErrorCategory.REJECTED)
     if outcome.kind is OutcomeKind.RETRY_LATER and category in FIXABLE_CATEGORIES:
         # A temporary rejection that looks like a permission or quota error is a rate limit, such as GitHub's 403.
@@ -239,7 +246,10 @@ def dig(value: object, *path: str | int) -> Any:
 
 
 def always_returns_outcome(apply: Callable[..., Outcome]) -> Callable[..., Outcome]:
-    """Decorate `apply` to validate the call and convert exceptions to outcomes. Internal errors are ambiguous."""
+    """Decorate a provider's `apply` to validate the call, and to return an `Outcome` instead of raising.
+
+    After an internal error it is unknown whether anything changed, so the outcome is ambiguous.
+    """
 
     @functools.wraps(apply)
     def wrapper(provider: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -258,7 +268,7 @@ def capture_outcome(provider: Any, operation: str, send: Callable[[], Outcome]) 
         return not_sent_outcome(error)
     except (ResponseLostError, InvalidResponseError) as error:
         return response_lost_outcome(error)
-    except ProviderError as error:
+    except ProviderError as error:  # any other provider error is raised before the change is sent
         return Outcome(OutcomeKind.REJECTED, f"{error} Nothing was sent.", cause=error.cause)
     except Exception as error:
         logger.exception("%s: internal error while applying %s", provider.slug, operation)

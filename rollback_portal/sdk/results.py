@@ -50,6 +50,7 @@ class ErrorCause:
         """Categorise an HTTP response by its status code."""
         if status >= 500:
             return cls(ErrorCategory.SERVER_ERROR, status, provider_message)
+        # A 2xx response is an error only because of an unexpected body.
         default = ErrorCategory.REJECTED if status >= 300 else ErrorCategory.UNEXPECTED_RESPONSE
         return cls(CATEGORY_BY_STATUS.get(status, default), status, provider_message)
 
@@ -195,7 +196,7 @@ class CheckResult:
     def from_message(
         cls, passed: bool, message: str, *, as_of: datetime | None = None, is_transient: bool = False
     ) -> CheckResult:
-        """Return a result whose only reading is its message."""
+        """Return a result that shows its message as the only line of evidence (reading)."""
         status = "done" if passed else "failed"
         readings = ((status, message),)
         return cls(passed, message, readings, as_of=as_of, is_transient=is_transient)

@@ -79,6 +79,7 @@ def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     # getaddrinfo has no timeout, so it runs in a daemon thread that can be abandoned.
     thread = threading.Thread(target=run_lookup, daemon=True, name="resolve")
     thread.start()
+    # With a cached result to fall back on, give up sooner.
     wait_seconds = min(seconds, CACHED_DNS_TIMEOUT_SECONDS) if cached else seconds
     thread.join(wait_seconds)
     if addresses:
@@ -210,6 +211,7 @@ def resolve(
         addresses = []
     allowlisted = [address for address in addresses if allow.allows(address, port)]
     if allowlisted:
+        # The operator allowed these explicitly, so they need not be public or use one of `public_ports`.
         return allowlisted
 
     has_non_public_address = any(not is_public(address) for address in addresses)

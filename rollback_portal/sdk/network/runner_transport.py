@@ -50,7 +50,7 @@ def send(
         request.validate()
     except InvalidMessageError as error:
         raise NotDeliveredError(str(error)) from None
-    table_name = _find_table(runner, parse_url(request.url).endpoint)
+    table_name = _find_table(runner, parse_url(request.url).endpoint)  # the runner.toml section that allows this host
     operation = WRITE_OPERATION if mutation else READ_OPERATION
     job = Job(
         JobKind.HTTP,
@@ -72,7 +72,10 @@ def send(
 
 
 def _find_table(runner: RunnerChannel, endpoint: Endpoint) -> str:
-    """Return the name of the `[http.NAME]` table that lists the endpoint. The runner checks the host again."""
+    """Return the name of the `[http.NAME]` section of the runner's configuration that allows the endpoint.
+
+    Raises NotDeliveredError unless there is exactly one. The runner enforces its list of hosts too.
+    """
     status = runner.get_status()
     if status.unavailable_reason:
         raise NotDeliveredError(status.unavailable_reason)

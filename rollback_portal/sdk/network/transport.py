@@ -44,7 +44,7 @@ class Exchange:
         return seconds_left if max_seconds is None else min(max_seconds, seconds_left)
 
     def begin_sending(self) -> None:
-        """Check `permit` before the first byte of the request. Raises `PermitWithdrawnError`."""
+        """Mark the request as sent. Before its first byte, raise `PermitWithdrawnError` if it is no longer allowed."""
         if not self.sent:
             if not self._is_permitted():
                 raise PermitWithdrawnError
@@ -114,7 +114,7 @@ class GuardedBackend(httpcore.NetworkBackend):
         the operator has allowed are reached directly. Raises the egress policy's error if the host is blocked or cannot
         be resolved.
         """
-        exchange = current_exchange.get()
+        exchange = current_exchange.get()  # the current request's deadline and egress policy
         proxy_server = proxy.get_proxy_for(host, port)
         addresses = egress_policy.resolve(
             host,
@@ -136,7 +136,7 @@ class GuardedBackend(httpcore.NetworkBackend):
         deadline = time.monotonic() + exchange.get_timeout(timeout, httpcore.ConnectTimeout)
 
         def seconds_left() -> float:
-            return max(deadline - time.monotonic(), 0.01)
+            return max(deadline - time.monotonic(), 0.01)  # a timeout of zero would make the socket non-blocking
 
         def dial(address: egress_policy.IPAddress) -> httpcore.NetworkStream:
             return self.backend.connect_tcp(str(address), dial_port, seconds_left(), local_address, socket_options)

@@ -156,6 +156,7 @@ class AwsClient(ApiClient):
         request = super().build_request(access, method, path, query, **request_kwargs)
         credentials = get_credentials(access)
         signed = _sign(request, credentials, self.service, get_region(access))
+        # The request's secrets are redacted from logs and errors, so add those that it was signed with.
         signing_secrets = extract_secrets(credentials.as_mapping())
         return replace(signed, secrets=(*signing_secrets, *request.secrets))
 
@@ -193,6 +194,7 @@ class AwsClient(ApiClient):
         if category is None:
             return super().build_read_error(access, response, subject)
         error_text = self.extract_error_text(access, response)
+        # Apart from throttling, the recognised codes are about access.
         error_class = ProviderError if category is ErrorCategory.RATE_LIMIT else AccessDeniedError
         return error_class(
             f"{subject} could not be read: {response.name} returned {response.status}. Response: “{error_text}”."
@@ -284,7 +286,7 @@ def get_caller_identity(access: ConnectionConfig) -> CallerIdentity:
 def build_eks_token(access: ConnectionConfig, cluster_name: str) -> str:
     """Return a bearer token for an EKS cluster: a presigned GetCallerIdentity URL that is bound to the cluster's name.
 
-    The connection's base URL and runner lead to the cluster, so a role is assumed directly at the official endpoint.
+    The connection's base URL and runner are for reaching the cluster, so they are dropped for the calls to STS.
     """
     access = replace(access, base_url="", runner=None)
     url = f"{get_endpoint(access, 'sts')}/?Action=GetCallerIdentity&Version={STS_VERSION}"
@@ -348,7 +350,7 @@ def _get_portal_session(access: ConnectionConfig) -> AwsCredentials:
     """Exchange the portal's web identity token for a session of the portal's own role."""
     token = read_identity_token(access, "AWS_WEB_IDENTITY_TOKEN_FILE")
     denied = ErrorCause(ErrorCategory.CREDENTIALS)
-    if access.base_url or access.runner:
+    if access.base_url or access.runner:  # either could expose the portal's identity to a server that a user controls
         raise AccessDeniedError(
             "The portal's AWS identity cannot be used with a custom URL or a runner. Enter an access key.", cause=denied
         )
@@ -363,6 +365,7 @@ def _get_portal_session(access: ConnectionConfig) -> AwsCredentials:
 
 
 def _assume_role(access: ConnectionConfig, credentials: AwsCredentials, role_arn: str) -> AwsCredentials:
+    """Return a session of the role, assumed with `credentials`. The external ID ties it to this organisation."""
     if not access.external_id:
         raise MisconfiguredError("A role cannot be assumed without the organisation's external ID. Nothing was sent.")
     form = {"Action": "AssumeRole", "RoleArn": role_arn, "ExternalId": access.external_id}
@@ -385,9 +388,10 @@ def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str,
         session = _fetch_session(client, source, form, advice)
     except (AccessDeniedError, NotSentError):
         raise
-    except ProviderError as error:  # the request that needed the session was never sent
+    except ProviderError as error:  # only the STS call failed, so report the caller's own request as not sent
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None
 
+    # Evict expired sessions. Other threads share the cache, so iterate over a copy.
     for key, cached in list(_session_cache.items()):
         if cached.expires_at < time.time():
             _session_cache.pop(key, None)
@@ -396,7 +400,7 @@ def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str,
 
 
 def _fetch_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str, str], advice: str) -> AwsCredentials:
-    """Request temporary credentials from STS. `advice` is appended to the error if access is denied."""
+    """Request temporary credentials from STS as the identity in `source`. `advice` is added if access is denied."""
     response = _call_sts(client, source, {**form, "RoleSessionName": SESSION_NAME})
     if not response.ok:
         error = STS.build_read_error(source, response, "The role's credentials")

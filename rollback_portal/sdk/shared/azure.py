@@ -82,7 +82,8 @@ def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
     client_id = access.settings.get("azure_client_id", "").strip().lower().replace("-", "")
     is_guid = re.fullmatch(r"[0-9a-f]{32}", client_id)
     if not is_guid:
-        client_id = ""  # it could name any app, and an account without an identifier matches all of them
+        # Any other form could refer to any app registration. An empty ID is treated as matching all of them.
+        client_id = ""
     return (Account.from_names("Azure federated credential", client_id=client_id),)
 
 
@@ -104,7 +105,10 @@ def discard_access_token(access: ConnectionConfig, scope: str, *, authority_url:
 
 
 def _build_token_request(access: ConnectionConfig, scope: str, authority_url: str) -> oauth_tokens.TokenRequest:
-    """Build a token request with the client secret or, if there is none, with the portal's federated identity."""
+    """Build an OAuth token request with the client secret or, without one, with the portal's federated identity.
+
+    `authority_url` overrides Microsoft's sign-in server, but only for a client secret.
+    """
     tenant_id = access.settings.get("azure_tenant_id", "").strip()
     client_id = access.settings.get("azure_client_id", "").strip()
     if not tenant_id or not client_id:
@@ -125,7 +129,8 @@ def _build_token_request(access: ConnectionConfig, scope: str, authority_url: st
         )
 
     assertion = read_identity_token(access, IDENTITY_FILE_VARIABLE)
-    # The resulting token may go only to Azure itself, except for an AKS token, which is for the user's own cluster.
+    # A token for the portal's identity must not reach a custom URL or a runner. The exception is a token for Azure
+    # Kubernetes Service (AKS), which has to be sent to the user's own cluster.
     if scope != AKS_SCOPE and not _uses_official_endpoint(access):
         raise AccessDeniedError(
             "Federated credentials cannot be used with a custom base URL or a runner. Enter a client secret.",

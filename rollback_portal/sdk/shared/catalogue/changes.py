@@ -59,7 +59,10 @@ class SchemaChange:
 
 
 def build_change(item: CatalogueObject, code: str, severity: Severity, predicate: str) -> SchemaChange:
-    """Return a change that affects the users of the object or its table. `predicate` completes the sentence."""
+    """Return a schema change that affects code using the object or its table.
+
+    `predicate` follows the object's name in the description, such as "has a different definition".
+    """
     affected_keys = [item.key]
     if item.kind in TABLE_PART_KINDS:
         affected_keys.append(_get_table_key(item))
@@ -85,7 +88,7 @@ def build_removal(item: CatalogueObject) -> SchemaChange:
 def compare_remaining(
     old: CatalogueObject, new: CatalogueObject, handled: Collection[str] = ()
 ) -> Iterator[SchemaChange]:
-    """Compare privileges, and report a difference in any attribute that is not `handled` as a possible break."""
+    """Yield revoked privileges, and a possible break if any attribute differs that the caller has not `handled`."""
     yield from _compare_grants(old, new)
     all_names = {*old.attributes, *new.attributes}
     unhandled_names = all_names - {"grants", *handled}
@@ -130,7 +133,7 @@ def _get_table_key(part: CatalogueObject) -> str:
 
 
 def _describe(item: CatalogueObject) -> str:
-    """Return the object as the subject of a sentence, such as "The unique index `a` on `orders`"."""
+    """Return a database object as the subject of a sentence, such as "The unique index `a` on `orders`"."""
     if item.kind == "column":
         return f"`{item.name}`"
     # "form" names a special kind of table, such as a view.
