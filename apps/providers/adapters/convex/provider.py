@@ -220,7 +220,7 @@ class Convex(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Read the running commit, the pause state or this step's export. An import leaves no marker to observe."""
+        """Read the running commit, the pause state or this step's export. An import cannot be traced to its step."""
         if call.action == REDEPLOY.name:
             return redeploy.observe_commit(access, call.parameters["commit"])
         if call.action in DESIRED_STATE_BY_ACTION:
@@ -262,7 +262,7 @@ class Convex(Provider):
         )
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that restores the previous running or paused state."""
+        """Return the call that undoes a pause or resume, or None if the `baseline` state shows nothing to undo."""
         if call.action not in DESIRED_STATE_BY_ACTION or baseline.state is not ObservedState.OTHER:
             return None
         if baseline.readings["state"] not in (pause.PAUSED, pause.RUNNING):

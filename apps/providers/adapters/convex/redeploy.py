@@ -28,11 +28,9 @@ _PIPELINE_RE = re.compile(r"([\w.-]+)/([\w.-]+)/([\w.-]+)\Z")
 
 def get_commit_error(commit: str) -> str:
     """Return an error message if the text is not a commit SHA, otherwise an empty string."""
-    return (
-        ""
-        if _COMMIT_RE.match(commit)
-        else f"Invalid commit SHA “{sanitise_text(commit)}”: expected 7 to 40 lowercase hex digits."
-    )
+    if _COMMIT_RE.match(commit):
+        return ""
+    return f"Invalid commit SHA “{sanitise_text(commit)}”: expected 7 to 40 lowercase hex digits."
 
 
 def get_workflow_path(access: ConnectionConfig) -> str:
@@ -59,7 +57,7 @@ def get_running_commit(access: ConnectionConfig) -> str:
 def observe_commit(access: ConnectionConfig, commit: str) -> Observation:
     """Report whether the deployment runs the commit. Raises ProviderError."""
     running_commit = get_running_commit(access)
-    is_running = running_commit.startswith(commit) or commit.startswith(running_commit)
+    is_running = running_commit.startswith(commit) or commit.startswith(running_commit)  # either may be abbreviated
     observed_state = ObservedState.DESIRED if is_running else ObservedState.OTHER
     return Observation(
         observed_state,
@@ -80,6 +78,7 @@ def dispatch_pipeline(access: ConnectionConfig, attempt: AttemptContext, commit:
             response, f"start the pipeline for {commit}", PIPELINE_API.extract_error_text(access, response)
         )
     payload: Any = response.json() if response.body.strip() else {}
+    # A successful response is empty or describes the workflow run. GitHub uses "message" for errors.
     if not isinstance(payload, dict) or "error" in payload or "message" in payload:
         return ambiguous_outcome(
             f"GitHub returned {response.status} but did not confirm that the pipeline started.", response

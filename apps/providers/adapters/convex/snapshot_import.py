@@ -53,14 +53,15 @@ def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot
         _require_recent_backup(access, attempt, snapshot_id)
         content = download_snapshot(access, snapshot_id, deadline)
         import_id = _upload_snapshot(access, attempt, content, mode, deadline)
+        # Stop waiting early enough to leave time for the confirmation request.
         confirm_seconds = min(attempt.deadline_seconds * CONFIRM_TIME_SHARE, MAX_CONFIRM_SECONDS)
         _wait_until_confirmable(access, attempt, import_id, deadline - confirm_seconds)
     except ImportAbortedError as aborted:
         return aborted.outcome
     except (NotSentError, AccessDeniedError, FunctionFailedError):
-        raise
+        raise  # the caller classifies these
     except ProviderError as error:
-        return _build_unconfirmed_outcome(str(error))
+        return _build_unconfirmed_outcome(str(error))  # nothing has changed, so the import can be retried
 
     # Nothing changes until this request confirms the import.
     confirm_attempt = replace(attempt, deadline_seconds=_get_remaining_seconds(deadline))
@@ -92,6 +93,7 @@ def download_snapshot(
     """
     request = API.build_request(access, "GET", f"/api/export/zip/{snapshot_id}", base_url=get_deployment_url(access))
     timeout_seconds = _get_remaining_seconds(deadline)
+    # A download that is relayed by a runner is subject to the ordinary, smaller response limit.
     max_bytes = http_client.MAX_RESPONSE_BYTES if access.runner else MAX_SNAPSHOT_BYTES
     limits = Limits(timeout_seconds, max_bytes=PROBE_BYTES if probe_only else max_bytes, truncate=probe_only)
     try:
@@ -152,6 +154,7 @@ def _require_recent_backup(access: ConnectionConfig, attempt: AttemptContext, sn
     """Abort unless this run recently exported another snapshot with which the import can be undone."""
     backup = snapshots.get_latest_export(access)
     max_age_minutes = snapshots.MAX_BACKUP_AGE_MINUTES
+    # A snapshot's ID is its timestamp. The snapshot being imported cannot be its own backup.
     if backup is None or backup.timestamp_ns == snapshot_id or not backup.is_backup_for(attempt.run_started_at):
         message = (
             f"This run has not taken a backup snapshot in the last {max_age_minutes:g} minutes. Nothing was changed. "
@@ -199,7 +202,7 @@ def _post_upload_step(
         body=None if is_binary else body,
         headers=headers,
         base_url=get_deployment_url(access),
-        shown=path,
+        shown=path,  # logs the path without the query string, which contains the upload token
     )
     request = replace(request, attempt_id=attempt.attempt_id)
     if is_binary:  # build_request() would encode the body as JSON

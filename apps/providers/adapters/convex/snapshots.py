@@ -76,15 +76,17 @@ def request_export(access: ConnectionConfig, attempt: AttemptContext, *, include
                 OutcomeKind.RETRY_LATER, message, status=response.status, retry_after_seconds=10, retryable=True
             )
         return classify_error_response(response, "create a snapshot", API.extract_error_text(access, response))
+    # A successful response has an empty body, `null` or `{}`.
     if response.body.strip() and response.json() not in (None, {}):
         return ambiguous_outcome(f"Convex returned {response.status} but did not confirm the export.", response)
     return Outcome(OutcomeKind.SUCCEEDED, "Convex is creating a snapshot.", status=response.status)
 
 
 def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
-    """Report whether an export newer than the step's baseline exists. Raises ProviderError.
+    """Report whether an export has completed that is newer than the one seen before the step. Raises ProviderError.
 
-    Exports carry no marker, so they are compared by timestamp, using only Convex's clock.
+    Exports cannot be tagged, so their Convex timestamps are compared. The observation's identity is constant, so that
+    an export by someone else does not count as drift.
     """
     export = get_latest_export(access)
     if export is None:
@@ -116,7 +118,7 @@ def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, obje
 
 
 def verify_latest_import(access: ConnectionConfig) -> Verification:
-    """Verify the most recently started import, because no marker identifies the portal's own."""
+    """Verify the most recently started import, because nothing identifies the one that the portal started."""
     imports = client.run_system_query(access, "_system/cli/queryImport:list")
     if not isinstance(imports, list) or not imports:
         return Verification(VerificationStatus.NOT_YET, "Convex has not listed the import yet.")

@@ -40,7 +40,10 @@ class QueryWindow:
 
 
 def build_window(minutes: float, now: float | None = None) -> QueryWindow:
-    """Return a window of `minutes` that ends a minute ago, aligned to a point boundary."""
+    """Return a query window of `minutes`, with the finest rollup interval that stays within MAX_POINTS.
+
+    It ends before Datadog's ingestion delay, rounded down to a multiple of the interval.
+    """
     seconds = minutes * 60
     fitting_intervals = [size for size in ROLLUP_INTERVALS if seconds / size <= MAX_POINTS]
     interval = min(fitting_intervals, default=max(ROLLUP_INTERVALS))

@@ -124,7 +124,7 @@ class Datadog(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report whether an event tagged with the attempt's marker exists."""
+        """Report whether the attempt's event exists. It is tagged with `attempt.marker`, which identifies it."""
         if not attempt:
             return Observation(ObservedState.OTHER, "Nothing has been sent to Datadog yet.", {"sent": "no"})
         tag = attempt.marker.lower()
@@ -137,7 +137,7 @@ class Datadog(Provider):
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Post the event."""
-        tags = [attempt.marker.lower()]  # Datadog lowercases tags
+        tags = [attempt.marker.lower()]  # lets `observe` find this attempt's event; Datadog lowercases tags
         tags += [f"{name}:{access.settings[name]}" for name in ("service", "env") if access.settings.get(name)]
         body = {
             "title": call.parameters["title"],

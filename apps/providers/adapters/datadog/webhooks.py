@@ -26,7 +26,7 @@ class DatadogWebhookScheme(SharedSecretScheme):
         labels.append(("transition", transition))
         labels += [(name, payload.get(name)) for name in ("priority", "metric")]
         return build_alert(
-            payload.get("cycle"),
+            payload.get("cycle"),  # identifies the alert from trigger to recovery
             payload.get("title"),
             fires=bool(transition) and transition != RECOVERED_TRANSITION,
             labels=labels,

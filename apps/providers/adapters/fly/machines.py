@@ -56,6 +56,7 @@ class Machine:
     def is_deployed(self) -> bool:
         """Whether `fly deploy` manages it, unlike a console, a release command or a machine from `fly machine run`."""
         is_temporary = self.metadata.get("fly_process_group", "").startswith("fly_app_")
+        # The config can be missing if the machine is unreachable. Assume that such a machine is managed.
         is_managed = self.metadata.get("fly_platform_version") == "v2" or not self.config
         return is_managed and not is_temporary and self.payload["state"] not in REMOVED_STATES
 

@@ -72,10 +72,10 @@ class Fly(HostingProvider[App]):
         apps = client.run_query(access, APPS_QUERY, {}, "apps", "The apps").data
         return [
             DiscoveredResource(
-                sanitise_text(app["name"]),
-                {"app": app["name"]},
-                sanitise_url(f"https://{app['hostname']}") if app["hostname"] else "",
-                sanitise_text(app["organization"]["slug"]),
+                name=sanitise_text(app["name"]),
+                settings={"app": app["name"]},
+                url=sanitise_url(f"https://{app['hostname']}") if app["hostname"] else "",
+                qualifier=sanitise_text(app["organization"]["slug"]),
             )
             for app in apps["nodes"]
             if app
@@ -119,13 +119,14 @@ class Fly(HostingProvider[App]):
         return f"https://fly.io/apps/{quote(access.settings.get('app', ''), safe='')}/machines"
 
     def _compare(self, state: HostState[App], call: ActionCall) -> Observation:
-        """Compare the app's state with the call.
+        """Compare the app's state with the state that the call requests.
 
-        A half-finished update is identified by the releases that it started from, so that a retry is not seen as drift.
+        A change in the observation's `identity` is treated as someone else's change (drift). So while the machines run
+        different releases, report those that they ran before the update began. A partial update can then be retried.
         """
         observation = super()._compare(state, call)
         target = state.find(call.parameters["deployment"]) if call.action in SWITCHES else None
-        if target is None or len(state.shares) < 2:
+        if target is None or len(state.shares) < 2:  # `shares` has one entry per release that serves traffic
             return observation
         origins = state.resource.list_origins(target.reference)
         if len(origins) == 1:

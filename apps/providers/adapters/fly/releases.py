@@ -76,7 +76,10 @@ class App:
 
 
 def read_state(access: ConnectionConfig) -> HostState[App]:
-    """Read the app with two requests. Stopped machines count as serving, because a request can start them."""
+    """Read the app's releases, one per image, and which of them its machines run. Makes two requests.
+
+    A release's traffic share is its share of the machines. Stopped ones count, because a request can start them.
+    """
     payloads = client.API.read_json(access, client.build_machines_path(access), "The machines")
     all_machines = [Machine(payload) for payload in payloads]
     machines = [machine for machine in all_machines if machine.is_deployed]
@@ -85,29 +88,36 @@ def read_state(access: ConnectionConfig) -> HostState[App]:
     history = app["releasesUnprocessed"]
 
     images = _group_releases_by_image(history["nodes"])
-    references = {}
+    release_by_machine_id = {}
     for machine in machines:
         image = _find_or_add_image(images, machine.image, machine.digest)
-        references[machine.id] = image.reference
+        release_by_machine_id[machine.id] = image.reference
     images_by_reference = {image.reference: image for image in images}
     releases = []
     for image in reversed(images):
-        image_machines = [machine for machine in machines if references[machine.id] == image.reference]
+        image_machines = [machine for machine in machines if release_by_machine_id[machine.id] == image.reference]
         releases.append(_build_release(image, image_machines))
 
-    machine_counts = Counter(references.values())
+    machine_counts = Counter(release_by_machine_id.values())
     shares = {reference: 100 * count / len(machines) for reference, count in machine_counts.items()}
     has_single_release = len(shares) == 1
     is_launching = any(machine.is_launching for machine in machines)
-    is_down = has_single_release and is_launching and not any(machine.is_started for machine in machines)
-    changed = [machine for machine in machines if machine.is_recently_changed]
+    is_awaiting_first_start = (
+        has_single_release and is_launching and not any(machine.is_started for machine in machines)
+    )
+    recently_changed = [machine for machine in machines if machine.is_recently_changed]
     return HostState(
         releases=tuple(releases),
-        serving={} if is_down else shares,
+        serving={} if is_awaiting_first_start else shares,
         desired=next(iter(shares)) if has_single_release else "",
-        resource=App(machines, images_by_reference, references, unmanaged),
-        is_rolling_out=is_launching or any(machine.is_started and not machine.is_healthy for machine in changed),
-        failures={references[machine.id]: f"Machine {machine} is down." for machine in changed if machine.has_failed},
+        resource=App(machines, images_by_reference, release_by_machine_id, unmanaged),
+        is_rolling_out=is_launching
+        or any(machine.is_started and not machine.is_healthy for machine in recently_changed),
+        failures={
+            release_by_machine_id[machine.id]: f"Machine {machine} is down."
+            for machine in recently_changed
+            if machine.has_failed
+        },
         problem=_describe_problems(machines),
         is_complete=not history["pageInfo"]["hasNextPage"],
     )
@@ -157,24 +167,25 @@ def _find_or_add_image(images: list[Image], name: str, digest: str) -> Image:
 
 def _build_release(image: Image, machines: Sequence[Machine]) -> HostedDeployment:
     """Describe an image as a portal release. Later Fly.io releases of the same image become its aliases."""
-    first = image.releases[0] if image.releases else {}
+    first_release = image.releases[0] if image.releases else {}
     has_served = any(release["status"] == "complete" for release in image.releases) or bool(machines)
 
     _, _, last_segment = image.name.rpartition("/")
     _, _, tag = last_segment.partition(":")
     is_generated_tag = tag.startswith("deployment-")  # by flyctl
     is_version_tag = any(character.isdigit() for character in tag) and not is_generated_tag
-    version = f"v{first['version']}" if first and not is_version_tag else tag
+    # Prefer an image tag that looks like a version. Otherwise, use Fly.io's release number.
+    version = f"v{first_release['version']}" if first_release and not is_version_tag else tag
 
     labels = dig(machines[0].payload, "image_ref", "labels") if machines else None
     return HostedDeployment(
         reference=image.reference,
-        created_at=parse_timestamp(first.get("createdAt", "")),
+        created_at=parse_timestamp(first_release.get("createdAt", "")),
         ready=bool(image.name),
         served_production=has_served,
         commit=sanitise_text(dig(labels, "GH_SHA") or dig(labels, "org.opencontainers.image.revision")),
-        message=sanitise_text(first.get("description")),
-        is_candidate=None if has_served else False,  # None means unknown
+        message=sanitise_text(first_release.get("description")),
+        is_candidate=None if has_served else False,  # not a rollback target if it never served; otherwise unknown
         version=sanitise_text(version),
         aliases=tuple(release["id"] for release in image.releases[1:]),
         image_digest=image.digest,

@@ -38,9 +38,10 @@ class RollingUpdate:
         return self.app.images[self.goal.reference]
 
     def run(self) -> None:
-        """Update stopped machines first, so that they can take traffic, then unhealthy, healthy and unreachable ones.
+        """Update the outdated machines one at a time, waiting for each restarted machine to become healthy.
 
-        The last machine is not awaited here; verification follows it.
+        The order is: stopped (so that they can take traffic), unhealthy, healthy, unreachable. The last machine is not
+        awaited here, because the step's verification does that.
         """
         if not self.app.machines:
             raise ProviderError("The app has no machines that fly deploy manages.")
@@ -48,8 +49,8 @@ class RollingUpdate:
         self.pending = sorted(
             outdated, key=lambda machine: (not machine.is_reachable, machine.should_run, machine.is_healthy, machine.id)
         )
-        current = [machine for machine in self.app.machines if machine not in outdated and machine.is_reachable]
-        starting = [machine for machine in current if machine.should_run and not machine.is_healthy]
+        up_to_date = [machine for machine in self.app.machines if machine not in outdated and machine.is_reachable]
+        starting = [machine for machine in up_to_date if machine.should_run and not machine.is_healthy]
         while self.pending:
             # Machines that already have the image must be healthy before the next one is restarted.
             while starting:
@@ -81,7 +82,8 @@ class RollingUpdate:
         return machine
 
     def _update(self, machine: Machine) -> Machine:
-        done = f"Updated machine {machine} to {self.goal.label}."
+        """Switch the machine to the target image, and return its new state."""
+        success_message = f"Updated machine {machine} to {self.goal.label}."
         self.changes.attempt.progress.report(f"Updating machine {machine}. Machines left: {len(self.pending)}.")
         try:
             response = self.changes.send(
@@ -93,15 +95,16 @@ class RollingUpdate:
                     "skip_launch": not machine.should_run,
                 },
                 operation=f"update machine {machine}",
-                done=done,
+                done=success_message,
                 confirms=lambda body: dig(body, "id") == machine.id and dig(body, "instance_id"),
             )
         except ResponseLostError:
-            # The engine can confirm only a complete rollout, so an update before the last is confirmed here.
+            # After a lost response, the rollback engine can only check whether the whole rollout has finished. That
+            # works for the last machine. For any other, check here whether the update took effect.
             updated = self._find_update(machine) if len(self.pending) > 1 else None
             if updated is None:
                 raise
-            self.changes.completed.append(done)
+            self.changes.completed.append(success_message)
             return updated
         return Machine(response.json())
 
@@ -118,12 +121,14 @@ class RollingUpdate:
         """Return the whole config with the image replaced. Fly.io drops any field that an update leaves out."""
         metadata = dict(machine.metadata)
         if not self._has_image(machine):
+            # Record the release that it ran, so that a retry can tell where a partial update started.
             metadata[PREVIOUS_RELEASE_KEY] = self.app.references[machine.id]
         if self.image.releases:
             latest_release = self.image.releases[-1]
             metadata.update(fly_release_id=latest_release["id"], fly_release_version=str(latest_release["version"]))
         config = {**machine.config, "image": self.image.pinned_name, "metadata": metadata}
         if containers := config.get("containers"):
+            # Update only the containers that run the machine's main image, and not its sidecars.
             config["containers"] = [
                 {**container, "image": config["image"]} if container.get("image") == machine.image else container
                 for container in containers
@@ -136,6 +141,7 @@ class RollingUpdate:
             machine = read_prerequisite(lambda: self._poll(updated))
             if self._has_image(machine) and machine.is_healthy:
                 return
+            # Each update creates a new instance ID, so this ignores a failure from before the update.
             if machine.has_failed and machine.payload["instance_id"] == updated.payload["instance_id"]:
                 self._halt(f"Machine {machine} failed to start {self.goal.label}. See its logs in Fly.io.")
             if time.monotonic() >= deadline:

@@ -80,7 +80,7 @@ def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
     installation_response = API.read(jwt_access, f"{repository_path}/installation")
     _, _, repository_name = repository_path.rpartition("/")
     body: dict[str, object] = {"repositories": [repository_name]}
-    if redirect := detect_move(installation_response):
+    if redirect := detect_move(installation_response):  # the repository was renamed or transferred, so use its ID
         installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
         body = {"repository_ids": [int(redirect.repository_id)]}
     if installation_response.status == 404:

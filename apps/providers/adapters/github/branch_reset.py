@@ -34,7 +34,7 @@ BYPASS_MODES = ("always", "exempt")
 def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Report whether the branch is at the commit.
 
-    Any other move of the branch is drift, because the approvers accepted one specific loss.
+    The head SHA is reported so that any new push counts as drift: approvers accepted the loss of specific commits.
     """
     branch = refs.get_target_branch(access, call)
     commit = refs.resolve_commit(access, call.parameters["commit"])
@@ -144,6 +144,7 @@ def _list_protection_blockers(access: ConnectionConfig, branch: str) -> list[str
 
 
 def _describe_loss(branch: str, commit: str, head_sha: str, comparison: refs.Comparison) -> str:
+    """Describe what a reset to `commit` discards. `ahead` and `behind` are the branch's position relative to it."""
     if comparison.status == "identical":
         return f"None: {branch} is already at {commit[:7]}."
     if not comparison.ahead:
