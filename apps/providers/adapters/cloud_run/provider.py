@@ -68,11 +68,12 @@ class CloudRun(HostingProvider[Service]):
     support = "https://cloud.google.com/run/docs/getting-support"
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the usual accounts, plus one that ignores the endpoint. The project may be an ID or a number."""
+        """Return identifiers for the service, which are used to detect connections that target the same one."""
         project, region, service = (access.settings.get(name, "").lower() for name in self.account_settings)
+        # A project is named by ID or number. The two count as a possible match until both connections are checked.
         names = {"project_number": project.lstrip("0")} if project.isdecimal() else {"project_id": project}
-        # A project's ID and number may match until both connections are checked.
-        any_endpoint_account = Account.from_names(f"{self.slug} {region} {service}", "", **names)
+        # Without an address, this identifier matches whichever API endpoint the other connection uses.
+        any_endpoint_account = Account.from_names(f"{self.slug} {region} {service}", address="", **names)
         return (*super().accounts(access), any_endpoint_account)
 
     def list_ambient_credentials(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -100,7 +101,8 @@ class CloudRun(HostingProvider[Service]):
 
     def switch(self, access: ConnectionConfig, state: HostState[Service], goal: Goal, changes: ChangeSender) -> None:
         """Replace the traffic list, unless the service has changed since it was read."""
-        if goal.is_requested(state) and state.is_held == goal.hold:
+        is_pinning_as_planned = state.is_held == goal.hold  # whether traffic is pinned or follows the latest revision
+        if goal.is_requested(state) and is_pinning_as_planned:
             return
         changes.send(
             "PATCH",
@@ -128,14 +130,14 @@ class CloudRun(HostingProvider[Service]):
             return ResolvedParameters(refusals=(dry_run.message,))
         serving = [service.revisions[name] for name in state.shares]
         warnings = revisions.list_variable_warnings(service.revisions[goal.reference], serving)
-        if goal.hold and goal.action == "promote":
+        if goal.hold and goal.action == "promote":  # promoting normally unpins traffic, but `hold` keeps it pinned
             warnings.append(f"{goal.label} is not the latest revision, so the service stays pinned to it.")
         notes: list[tuple[str, str]] = [(dry_run.level, dry_run.message)]
         notes += [("warning", text) for text in warnings]
         return ResolvedParameters(notes=tuple(notes))
 
     def check_access(self, access: ConnectionConfig, state: HostState[Service]) -> list[Finding]:
-        """Test the permission to update the service. A dry run then covers its identity and its images."""
+        """Test the permission to update the service, then dry-run an update to test its service account and images."""
         path = f"{client.get_service_path(access)}:testIamPermissions"
         body = {"permissions": [UPDATE_PERMISSION]}
         response = client.get_json(access, path, "The permission list", method="POST", body=body)

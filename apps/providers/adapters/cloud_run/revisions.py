@@ -48,14 +48,14 @@ def build_release(revision: Revision) -> HostedDeployment:
         get_short_name(revision["name"]),
         parse_timestamp(revision.get("createTime", "")),
         ready=is_ready,
-        served_production=None,
+        served_production=None,  # Cloud Run does not record whether a revision has had traffic
         commit=sanitise_text(dig(revision, "labels", "commit-sha")),
         author=sanitise_text(revision.get("creator")),
-        is_candidate=is_ready,
+        is_candidate=is_ready,  # can be a rollback target
         version="" if tag == "latest" else sanitise_text(tag),
         immutable_id=sanitise_text(revision.get("uid")),
         image_digest=sanitise_text(digest),
-        images=_list_images([ingress, *containers]),
+        images=_list_images([ingress, *containers]),  # puts the main image first; duplicates are removed
     )
 
 
@@ -90,6 +90,7 @@ def list_variable_warnings(target: Revision, serving: list[Revision]) -> list[st
 
 
 def _get_variables(revision: Revision) -> dict[tuple[int, str], object]:
+    """Return the revision's environment variables, keyed by container index and variable name."""
     return {
         (position, variable["name"]): variable
         for position, container in enumerate(revision.get("containers", ()))

@@ -41,12 +41,13 @@ class Service:
 
 
 def read_state(access: ConnectionConfig) -> HostState[Service]:
-    """Read the service and its revisions. Raises ProviderError."""
+    """Read the service's revisions, and how traffic is configured and actually split. Raises ProviderError."""
     body = client.get_json(access, client.get_service_path(access), "The service")
     traffic = body.get("traffic") or [{"type": LATEST, "percent": 100}]
     latest_ready = get_short_name(body.get("latestReadyRevision", ""))
-    # In these shares, the name "" stands for a LATEST target whose revision is unknown.
-    serving = _sum_shares(body.get("trafficStatuses", ()), latest_ready)
+    # A traffic target either names a revision or follows the latest one. `_sum_shares` returns percentages by revision
+    # name, with the name "" if the latest revision is unknown.
+    serving = _sum_shares(body.get("trafficStatuses", ()), latest=latest_ready)
     names_in_use = {*serving, *_sum_shares(traffic, latest="")}
     names_in_use.discard("")
     revisions, is_complete = _list_revisions(access, names_in_use)
@@ -54,34 +55,41 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
 
     condition = body.get("terminalCondition", {})
     has_failed = condition.get("state") == FAILED and not body.get("reconciling")
-    # After a failure, observedGeneration stays behind.
+    # `observedGeneration` lags during a rollout, but also stays behind for good after a failed one.
     is_behind = body.get("observedGeneration") != body["generation"] and not has_failed
     is_rolling_out = bool(body.get("reconciling")) or is_behind
 
     configured = _sum_shares(traffic, service.latest)
     failures = {name: failure for name, revision in revisions.items() if (failure := get_failure(revision))}
-    if has_failed and configured != serving:  # a failed deployment also fails the service, whatever serves
-        failures = dict.fromkeys(configured, describe_condition(condition)) | failures
+    # Any failed deployment marks the service as failed, so blame the configured revisions only if they do not serve.
+    if has_failed and configured != serving:
+        service_failures = dict.fromkeys(configured, describe_condition(condition))
+        failures = service_failures | failures  # a revision's own failure is more specific
 
     active_targets = [target for target in traffic if target.get("percent")]
     follows_latest = any(_follows_latest(target) for target in active_targets)
     has_pinned_target = any(not _follows_latest(target) for target in active_targets)
     is_split = len(configured) != 1 or (follows_latest and has_pinned_target)
+    is_serving_known = "" not in serving
     return HostState(
         releases=tuple(map(build_release, revisions.values())),
-        serving={} if "" in serving else serving,
-        desired="" if is_split else next(iter(configured)),
+        serving=serving if is_serving_known else {},
+        desired="" if is_split else next(iter(configured)),  # the one revision that should get all traffic
         resource=service,
         is_rolling_out=is_rolling_out,
         failures=failures,
         problem=_find_problem(body, [revisions[name] for name in serving if name]),
-        is_held=not follows_latest,
+        is_held=not follows_latest,  # traffic is pinned, so new revisions do not go live
         is_complete=is_complete,
     )
 
 
 def build_traffic(service: Service, goal: Goal) -> list[dict[str, Any]]:
-    """Return the traffic list for a goal. It replaces the whole list, so tagged targets are kept, without traffic."""
+    """Return a traffic list that sends everything to the goal's revision.
+
+    The API replaces the whole list, so existing targets with a URL tag are included again, without traffic.
+    """
+    # `hold` pins traffic to this revision. Otherwise it follows the latest one, so that new deployments go live.
     target = {"type": REVISION, "revision": goal.reference} if goal.hold else {"type": LATEST}
     tagged = [
         {key: value for key, value in entry.items() if key != "percent"}
@@ -96,7 +104,7 @@ def _follows_latest(target: Mapping[str, object]) -> bool:
 
 
 def _sum_shares(targets: Sequence[Mapping[str, Any]], latest: str) -> dict[str, float]:
-    """Return the percentage by revision. A revision can have several targets, and a LATEST target may not name it."""
+    """Return the traffic percentage by revision name. A target that names no revision counts towards `latest`."""
     shares = Counter[str]()
     for target in targets:
         name = get_short_name(target.get("revision", "")) or latest

@@ -28,7 +28,7 @@ def list_projects(access: ConnectionConfig) -> list[DiscoveredResource]:
     for page in range(1, MAX_PROJECT_PAGES + 1):
         query = {"page": page, "per_page": PROJECTS_PAGE_SIZE}
         projects += fetch_result(access, f"{get_account_path(access)}/pages/projects", "The list of projects", query)
-        if len(projects) < page * PROJECTS_PAGE_SIZE:
+        if len(projects) < page * PROJECTS_PAGE_SIZE:  # this page was not full, so it is the last
             break
     settings = {"account_id": access.settings["account_id"], "product": PRODUCT}
     return [

@@ -18,7 +18,7 @@ def check_token(access: ConnectionConfig) -> list[Finding]:
     """Return findings about the token. Account and user tokens have separate endpoints. Raises ProviderError."""
     findings = []
     response = API.read(access, f"{get_account_path(access)}/tokens/verify")
-    if response.status in (400, 401, 403):
+    if response.status in (400, 401, 403):  # not an account token, so try it as a user token
         response = API.read(access, f"{API_ROOT}/user/tokens/verify")
         message = (
             "This token belongs to a user and shares their rate limit, including their use of the dashboard. "

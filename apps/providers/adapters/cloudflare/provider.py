@@ -113,7 +113,10 @@ class Cloudflare(HostingProvider[Project]):
         return pages.review(state, goal) if _is_pages(access) else workers.review(access, state, goal)
 
     def check_access(self, access: ConnectionConfig, state: ProjectState) -> list[Finding]:
-        """Check the token, and warn about a build in progress. A token cannot read its own permissions."""
+        """Check the token's owner, expiry and rate limit, and warn about a build in progress.
+
+        Its permissions are not checked, because Cloudflare does not let a token read them.
+        """
         findings = [*super().check_access(access, state), *preflight.check_token(access)]
         if state.resource.is_building:
             findings.append(Finding("warning", "A production build is in progress.", "build"))
@@ -137,7 +140,7 @@ class Cloudflare(HostingProvider[Project]):
         return outcome
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Keep an approved `force` for the undo, which crosses the same secret changes."""
+        """Return the call that undoes `call`. If changed secrets required `force` one way, they do so going back."""
         inverse = super().inverse_of(call, baseline)
         if inverse and call.parameters.get(workers.FORCE.name):
             return replace(inverse, parameters={**inverse.parameters, workers.FORCE.name: True})

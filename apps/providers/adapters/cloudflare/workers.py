@@ -45,38 +45,41 @@ def list_projects(access: ConnectionConfig) -> list[DiscoveredResource]:
 
 
 def read_state(access: ConnectionConfig) -> ProjectState:
-    """Read the deployments, of which the first serves traffic, and the versions that can be deployed."""
+    """Read the Worker's versions and how traffic is split between them."""
     path = _get_script_path(access)
     history = fetch_result(access, f"{path}/deployments", "The Worker", {"per_page": PAGE_SIZE})["deployments"]
     deployable = fetch_result(access, f"{path}/versions", "The list of versions", {"deployable": "true"})["items"]
-    serving = _get_shares(history[0]) if history else {}
-    versions = {version["id"]: version for version in deployable}
+    serving = _get_shares(history[0]) if history else {}  # the newest deployment's traffic percentage by version ID
+    deployable_by_id = {version["id"]: version for version in deployable}
     # Uploads that were never deployed can push a version that still serves off the list.
-    unlisted = [_fetch_version(access, reference) for reference in serving if reference not in versions]
-    newest_first = sorted([*versions.values(), *unlisted], key=lambda version: version["number"], reverse=True)
+    unlisted = [_fetch_version(access, reference) for reference in serving if reference not in deployable_by_id]
+    newest_first = sorted([*deployable_by_id.values(), *unlisted], key=lambda version: version["number"], reverse=True)
 
     deployed_ids = {reference for deployment in history for reference in _get_shares(deployment)}
     history_start = history[-1]["created_on"] if history else ""
     releases = []
-    secret_changes = set()
+    secret_changes = set()  # the versions that were created by changing a secret
     for version in newest_first:
         was_deployed = version["id"] in deployed_ids
-        is_deployable = version["id"] in versions
+        is_deployable = version["id"] in deployable_by_id
         releases.append(_parse_version(version, was_deployed, history_start, is_deployable))
         if _get_annotation(version, "triggered_by") == "secret":
             secret_changes.add(version["id"])
     return HostState(
         releases=tuple(releases),
         serving=serving,
-        desired=next(iter(serving)) if len(serving) == 1 else "",
+        desired=next(iter(serving)) if len(serving) == 1 else "",  # none while traffic is split
         resource=Project(secret_changes=frozenset(secret_changes)),
         is_complete=len(deployable) < PAGE_SIZE,
     )
 
 
 def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> ResolvedParameters:
-    """Compare the target with the versions that serve, and plan `force` if secrets have changed."""
-    replaced = [reference for reference in state.shares if reference != goal.reference]
+    """Return the risks of deploying the target Worker version, or the reason why that is not possible.
+
+    If secrets differ from the live version's, Cloudflare requires the `force` parameter, so it is added to the plan.
+    """
+    replaced = [reference for reference in state.shares if reference != goal.reference]  # those with traffic now
     target = _fetch_version(access, goal.reference)
     serving = [_fetch_version(access, reference) for reference in replaced]
     if any(_get_migration_tag(version) != _get_migration_tag(target) for version in serving):
@@ -93,11 +96,12 @@ def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> Resolve
     secret_names_differ = any(list_secrets(current) != secrets for current in serving_bindings)
     have_secrets_changed = _crosses_secret_change(state, goal) or secret_names_differ
 
-    is_forced = goal.parameters.get(FORCE.name)  # None if the step leaves the choice to the plan
-    if have_secrets_changed and is_forced is False:
+    force_setting = goal.parameters.get(FORCE.name)  # None if the playbook step does not set it
+    if have_secrets_changed and force_setting is False:
         refusal = f"Secrets differ between {goal.label} and the live version, and the step sets “force” to false."
         return ResolvedParameters(refusals=(refusal,))
-    if not (have_secrets_changed or is_forced):
+    needs_force = have_secrets_changed or force_setting
+    if not needs_force:
         return ResolvedParameters(risks=risks)
     force_risk = f"{goal.label} is deployed with “force”, which overrides Cloudflare's check for changed secrets."
     if secrets:
@@ -148,17 +152,21 @@ def _get_bindings(version: Mapping[str, Any]) -> Bindings:
 
 
 def _crosses_secret_change(state: ProjectState, goal: Goal) -> bool:
-    """Return True if a secret was changed after the oldest, and up to the newest, of the versions involved."""
+    """Return True if a secret was changed in a version between the target and those that now have traffic."""
     references = [release.reference for release in state.releases]
     positions = [references.index(reference) for reference in (goal.reference, *state.shares)]
-    crossed_versions = references[min(positions) : max(positions)]  # releases are listed newest first
+    # Releases are listed newest first. The slice leaves out the oldest, whose own change all the others already have.
+    crossed_versions = references[min(positions) : max(positions)]
     return any(reference in state.resource.secret_changes for reference in crossed_versions)
 
 
 def _parse_version(
     version: Mapping[str, Any], was_deployed: bool, history_start: str, is_deployable: bool
 ) -> HostedDeployment:
-    """Convert a version. Whether it ever served is unknown if it predates the deployments that were read."""
+    """Convert a Worker version from the API.
+
+    `was_deployed` covers only the deployments since `history_start`, so an older version may have served without it.
+    """
     tag = _get_annotation(version, "tag")
     message = _get_annotation(version, "message")
     commit = COMMIT_RE.search(f"{tag} {message}")

@@ -18,7 +18,7 @@ MARK_BY_ALARM_STATE = {"OK": "done", "ALARM": "failed"}
 
 
 def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
-    """Return the percentage of failed requests. Most services publish a failure metric only while it is not zero."""
+    """Evaluate a check against the percentage of requests that failed in the window."""
     source, dimensions = sources.get_resource(access)
     window = client.build_window(parameters["window_minutes"])
     metrics = (source.requests, *source.failures, *source.uncounted_failures)
@@ -28,10 +28,11 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     # "Uncounted" failures are missing from the service's request metric, so they are added to both totals.
     failure_series = [series[metric] for metric in source.failures]
     uncounted_series = [series[metric] for metric in source.uncounted_failures]
-    failures = _add_series(*failure_series, *uncounted_series)
-    counted = _add_series(series[source.requests], *uncounted_series)
-    # A load balancer without targets reports errors but no requests.
-    requests = {minute: max(counted.get(minute, 0), failures.get(minute, 0)) for minute in {*counted, *failures}}
+    failures = _add_series(*failure_series, *uncounted_series)  # most services omit the minutes without failures
+    reported_requests = _add_series(series[source.requests], *uncounted_series)
+    # Count at least one request per failure, because a load balancer without targets reports errors but no requests.
+    minutes = {*reported_requests, *failures}
+    requests = {minute: max(reported_requests.get(minute, 0), failures.get(minute, 0)) for minute in minutes}
     request_count = sum(requests.values())
     percentage = 100 * sum(failures.values()) / request_count if request_count else None
     return _evaluate(check, parameters, percentage, window, requests)
@@ -60,7 +61,7 @@ def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str
     for name in names:
         alarm_state = sanitise_text(dig(alarms.get(name), "StateValue"))
         description = f"is in the state {alarm_state}" if alarm_state else "was not found in this region"
-        mark = MARK_BY_ALARM_STATE.get(alarm_state, "unknown")
+        mark = MARK_BY_ALARM_STATE.get(alarm_state, "unknown")  # OK is "done", and ALARM is "failed"
         readings.append((mark, f"“{sanitise_text(name)}” {description}."))
 
     problems = [text for mark, text in readings if mark != "done"]
@@ -68,14 +69,16 @@ def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str
         return CheckResult(True, "All alarms are in the state OK.", readings, is_transient=False)
     is_in_alarm = any(mark == "failed" for mark, _ in readings)
     passed = False if is_in_alarm else None
+    # An alarm may clear while the step waits, so that failure is transient.
     return CheckResult(passed, " ".join(problems), readings, is_transient=is_in_alarm)
 
 
 def _measure(
     check: Check, access: ConnectionConfig, parameters: Mapping[str, Any], query: MetricQuery, factor: float = 1.0
 ) -> CheckResult:
-    """Let CloudWatch aggregate the window as one period. Per-minute sample counts show whether the data is current."""
+    """Evaluate a check against the query's statistic over the whole window, multiplied by `factor` to convert units."""
     window = client.build_window(parameters["window_minutes"])
+    # The first query returns one value for the window. The second counts samples per minute, to detect stale data.
     queries = [replace(query, period_seconds=window.seconds), replace(query, statistic="SampleCount")]
     aggregate, samples = client.fetch_series(access, window, queries)
     if len(aggregate) > 1:

@@ -91,8 +91,10 @@ class CloudWatch(ReadOnlyProvider):
         except ProviderError as error:
             return [Finding.from_error(error, "authentication")]
         if secret := access.credentials.get(WEBHOOK_SECRET.name):
-            return [*findings, check_secret(secret, "webhook secret")]
-        return [*findings, *check_webhook_secret(access.credentials, self.name)]
+            strength_finding = check_secret(secret, label="webhook secret")
+            return [*findings, strength_finding]
+        missing_secret_warnings = check_webhook_secret(access.credentials, self.name)
+        return [*findings, *missing_secret_warnings]
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add CloudWatch's limits to the standard validation."""

@@ -67,6 +67,7 @@ def _confirm_subscription(topic_arn: str, token: str) -> None:
     topic = TOPIC_ARN_RE.fullmatch(topic_arn)
     if not topic or not TOKEN_RE.fullmatch(token):
         raise PayloadError("The subscription confirmation has no valid topic ARN or token.")
+    # The client needs a connection config. Listing the token as a credential keeps it out of error messages.
     access = ConnectionConfig("", {"region": topic["region"]}, {"token": token})
     query = {"Action": "ConfirmSubscription", "TopicArn": topic_arn, "Token": token}
     try:
@@ -118,7 +119,7 @@ def _build_alert(arn: Any, alarm_state: object, changed_at: object, labels: Sequ
         raise PayloadError(NOT_AN_ALARM_MESSAGE)
     name = alarm["name"]
     region = alarm["region"]
-    fires = alarm_state != "OK"
+    fires = alarm_state != "OK"  # INSUFFICIENT_DATA counts as firing too
     metric_labels = labels[-MAX_METRIC_LABELS:]  # keep the end, which has the namespace and metric name
     alarm_labels = {"alertname": name, "alarm_state": alarm_state, "account": alarm["account"], "region": region}
     page = f"https://console.aws.amazon.com/cloudwatch/home?region={region}#alarmsV2:alarm/"

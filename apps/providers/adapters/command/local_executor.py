@@ -62,7 +62,7 @@ class LocalExecutor(CommandExecutor):
     def get_variables(self) -> dict[str, str]:
         """Return a command's full environment, with nothing inherited. Raises CommandNotAllowedError."""
         supplied = self.access.credentials.get("environment") or {}
-        expected = self.table.get_list("environment")
+        expected = self.table.get_list("environment")  # the names that the allowlist requires the connection to supply
         if unexpected := sorted(set(supplied) - set(expected)):
             raise CommandNotAllowedError(
                 f"The allowlist does not permit these environment variables: {', '.join(unexpected)}."
@@ -71,7 +71,8 @@ class LocalExecutor(CommandExecutor):
             raise CommandNotAllowedError(
                 f"The connection is missing required environment variables: {', '.join(missing)}."
             )
-        return {**BASE_ENVIRONMENT, **self.table.get_mapping("set"), **supplied}
+        fixed_variables = self.table.get_mapping("set")  # those whose values are in the allowlist itself
+        return {**BASE_ENVIRONMENT, **fixed_variables, **supplied}
 
     def summarise(self, name: str) -> CommandSummary:
         """Return the summary of a command."""
@@ -121,7 +122,8 @@ class LocalExecutor(CommandExecutor):
         self.log_start(argv)
         seconds = min(command.timeout_seconds, seconds)
         progress = _RedactingProgress(self, attempt.progress if attempt else CallProgress())
-        secrets = [variables[variable] for variable in self.table.get_list("environment")]
+        secret_names = self.table.get_list("environment")  # the variables that come from the connection's credentials
+        secrets = [variables[secret_name] for secret_name in secret_names]
         try:
             process = processes.run(argv, command.directory, variables, seconds, progress, secrets)
         except OSError as error:
@@ -184,7 +186,7 @@ def _load_group_table(access: ConnectionConfig) -> dict[str, object]:
     """
     if not commands_enabled():
         raise CommandNotAllowedError(COMMANDS_DISABLED_MESSAGE)
-    group_name = access.settings.get("place", "")
+    group_name = access.settings.get("place", "")  # the stored name of the command group setting
     allowlist_path = Path(os.environ.get("COMMANDS_FILE", "").strip())
     table = _load_allowlist(allowlist_path).get(group_name)
     key = str(access.credentials.get("key", ""))

@@ -141,7 +141,10 @@ class CommandRunner(Provider):
     runner_kind = JobKind.COMMAND
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the command group (the "place" setting) and, except on a runner, the databases in its environment."""
+        """Identify what this connection acts on, so that connections with the same target can be detected.
+
+        That is its command group (the "place" setting) and, if it runs locally, the databases that its variables name.
+        """
         if access.runner:
             runner_group = f"{access.runner.runner_id} {access.settings.get('place')}"
             return (Account.from_names(self.slug, place=runner_group),)
@@ -201,7 +204,7 @@ class CommandRunner(Provider):
                 f"“{parameters['command']}” cannot be used as a check because it is not marked read-only."
             )
         result = executor.read(call, CHECK_TIMEOUT_SECONDS)
-        if isinstance(result, Outcome):
+        if isinstance(result, Outcome):  # the command was not started
             raise ProviderError(result.message, cause=result.cause)
         if result.interruption:
             raise ProviderError(result.interruption)
@@ -233,7 +236,9 @@ class CommandRunner(Provider):
         except ProviderError as error:
             refusal = str(error)
         if refusal:
-            return DestructivePreview(RUN.lost, "None: the command cannot run.", refusals=(refusal,))
+            generic_loss = RUN.lost  # the action's standard data loss warning
+            backup_text = "None: the command cannot run."
+            return DestructivePreview(generic_loss, backup_text, refusals=(refusal,))
         loss = f"Any data deleted by “{summary.title}” ({format_command_line(summary, call)})."
         if backup:
             backup_text = f"“{backup.title}” runs first. If the backup fails, the command does not run."

@@ -52,7 +52,9 @@ class RunnerExecutor(CommandExecutor):
 
     def find_start_problems(self) -> Mapping[str, str]:
         """Ask the runner to check each executable and directory."""
-        job = Job(JobKind.COMMAND, self.group_name, "check", {}, True, CHECK_TIMEOUT_SECONDS)
+        job = Job(
+            JobKind.COMMAND, self.group_name, operation="check", read_only=True, timeout_seconds=CHECK_TIMEOUT_SECONDS
+        )
         problems = runner_jobs.read_from_runner(self.access, job).get("problems")
         if not isinstance(problems, dict):
             raise InvalidResponseError("The runner returned a malformed check result.")
@@ -104,6 +106,7 @@ class RunnerExecutor(CommandExecutor):
 
 
 def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResult:
+    """Convert a runner's job result. Without an exit code and a valid classification, it counts as interrupted."""
     exit_kind = result.data.get("exit_kind")
     has_exited = result.status is JobStatus.FINISHED and result.exit_code is not None
     if not has_exited or exit_kind not in list(ExitKind):
@@ -114,7 +117,7 @@ def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResul
 
 
 def _parse_summary(values: object) -> CommandSummary:
-    """Validate an entry of the inventory. Raises InvalidResponseError."""
+    """Validate a runner's description of one of its allowed commands. Raises InvalidResponseError."""
     entry = values if isinstance(values, dict) else {}
     title = entry.get("title")
     argv = entry.get("argv")
