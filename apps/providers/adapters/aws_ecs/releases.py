@@ -68,7 +68,10 @@ class ServiceDetails:
 
 
 def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
-    """Read the service's state. The traffic share of each release is its share of the running tasks."""
+    """Read the service's state. The traffic share of each release is its share of the running tasks.
+
+    A rollout is one ECS deployment. Rollouts of the same task definition and image share a release `reference`.
+    """
     service = client.describe_service(access)
     configured_name = access.settings.get("container") or dig(service, "loadBalancers", 0, "containerName")
     container_name = str(configured_name or "").strip()
@@ -84,7 +87,7 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
     serving = {reference: 100 * count / total_tasks for reference, count in task_counts.items() if count}
 
     deployment_by_status = {deployment["status"]: deployment for deployment in service["deployments"]}
-    primary = deployment_by_status["PRIMARY"]
+    primary = deployment_by_status["PRIMARY"]  # ECS's term for the most recent deployment
     current = rollout_by_id[get_resource_name(primary["id"])]
     failures = _find_failures(rollouts, current, primary)
     has_old_tasks = total_tasks > primary["runningCount"]
@@ -122,8 +125,9 @@ def _read_rollouts(access: ConnectionConfig, service: Json, container_name: str)
 
 
 def _build_rollout(deployment: Json, revision: Json, definition: Json | None, container_name: str) -> Rollout:
-    """Build a rollout from a history entry. If its task definition was deleted, the revision's images stand in."""
-    name = get_resource_name(revision["taskDefinition"])
+    """Build a rollout from an ECS deployment, its service revision and its task definition (None if deleted)."""
+    definition_name = get_resource_name(revision["taskDefinition"])
+    # Shape the revision's images like container definitions, so that they can stand in for a deleted definition.
     resolved_images = [{**image, "name": image["containerName"]} for image in revision.get("containerImages", [])]
     containers = definition["containerDefinitions"] if definition else resolved_images
     container = get_container(containers, container_name) if containers else {"name": ""}
@@ -137,9 +141,9 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
         failure = f"{failure} {reason}".strip()
     return Rollout(
         id=get_resource_name(revision["serviceRevisionArn"]),
-        definition_name=name,
+        definition_name=definition_name,
         definition=definition,
-        origin=get_origin(definition) if definition else name,
+        origin=get_origin(definition) if definition else definition_name,  # for a copy, the original's name
         image=image,
         digest=split_image(image).digest or digests.get(container["name"], ""),
         created_at=require_timestamp(revision["createdAt"], "Amazon ECS"),
@@ -149,7 +153,11 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
 
 
 def _assign_references(rollouts: list[Rollout]) -> list[Rollout]:
-    """Set each rollout's release reference: its original task definition, plus the digest if that has changed."""
+    """Return the rollouts with `reference` set to the name of the release that each one ran.
+
+    That is its original task definition, such as "web:7". If the same definition later ran another image because its
+    tag moved, that is a separate release, named "web:7@<short digest>".
+    """
     first_digests: dict[str, str] = {}
     assigned = []
     for index, rollout in enumerate(rollouts):
@@ -178,12 +186,13 @@ def _qualify(origin: str, digest: str) -> str:
 
 def _find_failures(rollouts: list[Rollout], current: Rollout, primary: Json) -> dict[str, str]:
     """Map each release whose latest rollout failed to the reason. `primary` is the ECS deployment of `current`."""
-    # After the circuit breaker reverts, only the history shows the failure. Later rollouts override earlier ones.
+    # Use the whole history: once ECS has reverted a failed deployment, nothing else shows it. Later rollouts win.
     failures = {rollout.reference: rollout.failure for rollout in (*rollouts, current)}
     if primary.get("rolloutState") == "FAILED" and not current.failure:
         failures[current.reference] = sanitise_text(primary.get("rolloutStateReason")) or "Its tasks did not start."
 
-    # Returning to an earlier task definition fails to restore its release if the tag now resolves to another digest.
+    # If the service returned to an earlier task definition whose tag now names another image, the result is a different
+    # release, so restoring the earlier one has failed. Redeploying the same definition is not such a return.
     earlier = rollouts[: rollouts.index(current)]
     is_redeployment = bool(earlier) and earlier[-1].origin == current.origin
     if current.digest and not is_redeployment:
@@ -214,14 +223,17 @@ def _build_releases(details: ServiceDetails) -> tuple[HostedDeployment, ...]:
 
 
 def _build_release(details: ServiceDetails, reference: str, used_versions: set[str]) -> HostedDeployment:
-    """Build one release from its rollouts. Its version is the image tag, qualified if the tag is ambiguous."""
+    """Build one release from the ECS deployments (rollouts) that ran it.
+
+    Its version is the image tag, followed by `reference` if the tag is "latest" or is already in `used_versions`.
+    """
     rollouts = details.list_rollouts(reference)
     first = rollouts[0]
     tag = split_image(first.image).tag
     is_tag_unique = tag != "latest" and tag not in used_versions
     digest = next((rollout.digest for rollout in rollouts if rollout.digest), "")
 
-    # The release is also known by the copies of its task definition, and by its digest-qualified reference.
+    # Aliases are the release's other names: copies of its original task definition (`origin`), and "origin@digest".
     aliases = {rollout.definition_name for rollout in rollouts if rollout.definition_name != first.origin}
     qualified_reference = _qualify(first.origin, digest) if digest else reference
     if qualified_reference != reference:
@@ -229,14 +241,14 @@ def _build_release(details: ServiceDetails, reference: str, used_versions: set[s
 
     definitions = details.list_definitions(reference)  # empty if all were deleted
     container = get_container(definitions[0]["containerDefinitions"], details.container_name) if definitions else {}
-    truncated_origin = first.origin[-MAX_ORIGIN_LENGTH:]
+    truncated_origin = first.origin[-MAX_ORIGIN_LENGTH:]  # `immutable_id` has a length limit
     return HostedDeployment(
         reference,
         first.created_at,
         ready=True,
         served_production=any(rollout.has_served for rollout in rollouts),
         commit=_find_commit(container, tag),
-        is_candidate=bool(definitions),
+        is_candidate=bool(definitions),  # a rollback to it needs a task definition
         version=tag if is_tag_unique else f"{tag} ({reference})",
         aliases=tuple(sorted(aliases)),
         immutable_id=f"{truncated_origin}@{digest}" if digest else "",

@@ -25,35 +25,39 @@ class Target:
 
 
 def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal) -> Target:
-    """Return how to deploy the release. A failure to read ECR is only a warning: it must not block a rollback."""
+    """Return the task definition to deploy for a release, with a refusal, a warning or a reason to deploy a copy.
+
+    A copy is needed if the definition is inactive, or to pin the release's digest because the tag now names another
+    image. A failure to read the registry (ECR) is only a warning, because it must not block a rollback.
+    """
     definitions = details.list_definitions(goal.reference)
     if not definitions:
         return Target({}, refusal=f"The task definition of {goal.label} has been deleted.")
     active_definitions = [candidate for candidate in definitions if candidate["status"] == "ACTIVE"]
     definition = active_definitions[0] if active_definitions else definitions[0]
     image = get_container(definition["containerDefinitions"], details.container_name)["image"]
-    repository, tag, pinned_digest = split_image(image)
+    repository, tag, digest_in_definition = split_image(image)
     tag = tag or "latest"
-    digest = goal.release.image_digest
+    release_digest = goal.release.image_digest
 
     # The tag has moved if its latest rollout ran another digest, or if ECR no longer lists it for this image.
-    observed_digests = [rollout.digest for rollout in details.rollouts if rollout.image == image and rollout.digest]
-    has_moved = bool(observed_digests) and observed_digests[-1] != digest
+    rollout_digests = [rollout.digest for rollout in details.rollouts if rollout.image == image and rollout.digest]
+    has_tag_moved = bool(rollout_digests) and rollout_digests[-1] != release_digest
     warning = ""
     try:
-        tags = fetch_tags(access, repository, tag=tag, digest=digest)
+        tags = fetch_tags(access, repository, tag=tag, digest=release_digest)
     except ProviderError as error:
         warning = f"The portal could not confirm that the image still exists and has the same tag. {error}"
     else:
         if tags is None:
             return Target(definition, refusal=f"The image of {goal.label} is no longer available in Amazon ECR.")
-        has_moved = has_moved or tag not in tags
-    if not digest:
+        has_tag_moved = has_tag_moved or tag not in tags
+    if not release_digest:
         warning = f"ECS recorded no digest for {goal.label}, so its tag may now name another image. {warning}".strip()
 
     copy_reason = ""
-    can_pin_digest = bool(digest) and not pinned_digest
-    if has_moved and can_pin_digest:
+    can_pin_digest = bool(release_digest) and not digest_in_definition
+    if has_tag_moved and can_pin_digest:
         copy_reason = f"The tag “{sanitise_text(tag)}” no longer names the image of {goal.label}."
     elif not active_definitions:
         copy_reason = f"The task definition of {goal.label} is inactive."

@@ -26,9 +26,10 @@ def get_container(containers: list[Json], preferred_name: str) -> Json:
 
 
 def get_origin(definition: Json) -> str:
-    """Return `family:revision` of the definition that this one is an unchanged copy of, or else its own.
+    """Return the `family:revision` of the original if the portal made this definition as a copy, or else its own.
 
-    Pipelines often derive the next revision from the latest, label included, so the label also has a content hash.
+    A copy has the label "<original> <content hash>". Pipelines often derive new revisions from the latest one, label
+    included, so the label counts only if the hash still matches the content.
     """
     label = definition["containerDefinitions"][0].get("dockerLabels", {}).get(ORIGIN_LABEL, "")
     origin, _, content_hash = label.partition(" ")
@@ -37,7 +38,10 @@ def get_origin(definition: Json) -> str:
 
 
 def build_copy(definition: Json, container_name: str, digest: str) -> Json:
-    """Return a RegisterTaskDefinition request for a labelled copy, with the container pinned to the digest, if any."""
+    """Return a RegisterTaskDefinition request for a copy, with the container's image pinned to `digest` if given.
+
+    A Docker label names the original definition, so that the copy counts as the same release.
+    """
     request = _extract_content(definition)
     container = get_container(request["containerDefinitions"], container_name)
     if digest:
@@ -61,6 +65,7 @@ def list_changed_variables(current: Json, target: Json) -> list[str]:
 
 
 def _collect_variables(definition: Json) -> set[tuple[str, str, str]]:
+    """Return `(container, name, value)` for each environment variable. A secret's value is its reference."""
     return {
         (container["name"], variable["name"], variable.get("value") or variable.get("valueFrom", ""))
         for container in definition["containerDefinitions"]
@@ -69,6 +74,7 @@ def _collect_variables(definition: Json) -> set[tuple[str, str, str]]:
 
 
 def _extract_content(definition: Json) -> Json:
+    """Return a copy of the task definition without ECS's read-only fields or the label that marks it as a copy."""
     content = {name: copy.deepcopy(value) for name, value in definition.items() if name not in READ_ONLY_FIELDS}
     for container in content["containerDefinitions"]:
         container.get("dockerLabels", {}).pop(ORIGIN_LABEL, None)

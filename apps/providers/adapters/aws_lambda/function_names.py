@@ -26,7 +26,7 @@ class FunctionName:
 def parse_function_name(text: str) -> FunctionName:
     """Parse a function's name or ARN. Raises ValueError."""
     match = FUNCTION_RE.fullmatch(text)
-    if match and match["name"] not in (".", ".."):
+    if match and match["name"] not in (".", ".."):  # the name becomes a URL path segment
         is_incomplete_arn = match["partition"] and not match["region"]
         if not is_incomplete_arn:
             return FunctionName(**match.groupdict(default=""))

@@ -95,7 +95,10 @@ class AwsLambda(HostingProvider[Alias]):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Identify the alias by its ARN. Without a role, only the connection check reveals the AWS account."""
+        """Return the identifiers by which the portal detects that two connections control the same alias.
+
+        The alias's ARN needs the AWS account ID, which is known here only if the connection has a role ARN.
+        """
         account = Account.from_names(self.slug, self.address_of(access))
         try:
             _, partition, _, _, account_id, *_ = access.settings.get("role_arn", "").split(":")
@@ -105,7 +108,8 @@ class AwsLambda(HostingProvider[Alias]):
         function_text = access.settings.get("function", "")
         alias = access.settings.get("alias", "")
 
-        # Stored history has the function setting as it was entered, so list that spelling and the canonical ones.
+        # Stored records have an ARN built from the raw function setting, which may itself be an ARN or end in a
+        # qualifier. List that spelling as well as the canonical ones, so that any of them matches.
         arns = [f"arn:{partition}:lambda:{region}:{account_id}:function:{function_text}:{alias}"]
         with suppress(ValueError):  # an invalid name cannot be used for requests either
             function = parse_function_name(function_text)
@@ -123,7 +127,7 @@ class AwsLambda(HostingProvider[Alias]):
         return aws.list_ambient_credentials(access)
 
     def list_projects(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
-        """List the aliases of the most recently modified functions, skipping those that the policy excludes."""
+        """List the aliases of the most recently modified functions, skipping functions that IAM denies access to."""
         functions = client.list_pages(access, FUNCTIONS_PATH, "Functions").records
         functions.sort(key=lambda function: function["LastModified"], reverse=True)
         resources = []
@@ -151,7 +155,7 @@ class AwsLambda(HostingProvider[Alias]):
         # Read the alias first, so that the version listing includes every version that it routes to.
         alias = client.fetch_alias(access)
         primary = sanitise_text(alias["FunctionVersion"])
-        serving = _get_shares(alias)
+        serving = _get_shares(alias)  # percentage of the traffic by version
         published = client.list_versions(access)
         releases = tuple(
             release
@@ -172,32 +176,42 @@ class AwsLambda(HostingProvider[Alias]):
         configuration = client.fetch_version(access, primary)
         if configuration is None:
             raise ProviderError(f"The alias points to version {primary}, which AWS Lambda did not find.")
-        allocation = concurrency["Status"] if concurrency is not None else "READY"
-        # Until provisioned concurrency is allocated, Lambda keeps all traffic on the previous version, as a weight.
-        is_waiting = allocation != "READY" and not serving[primary]
-        receiving = [version for version, percent in serving.items() if percent]
-        sole_receiver = receiving[0] if len(receiving) == 1 else ""
+        allocation_status = concurrency["Status"] if concurrency is not None else "READY"
+        primary_has_traffic = bool(serving[primary])
+        # Until provisioned concurrency is allocated, Lambda keeps all traffic on the previous version.
+        awaits_allocation = allocation_status != "READY" and not primary_has_traffic
+        versions_with_traffic = [version for version, percent in serving.items() if percent]
+        if awaits_allocation:
+            desired = primary
+        elif len(versions_with_traffic) == 1:
+            desired = versions_with_traffic[0]
+        else:
+            desired = ""  # the traffic is split, so no version is meant to get all of it
 
-        failure = _describe_allocation_failure(concurrency)
+        # A failed allocation is a health problem if the version already serves, and otherwise a failed rollout.
+        allocation_failure = _describe_allocation_failure(concurrency)
         problem = ""
-        if serving[primary]:
-            problem = versions.describe_unavailability(configuration) or failure
+        if primary_has_traffic:
+            problem = versions.describe_unavailability(configuration) or allocation_failure
         return HostState(
             releases,
             serving,
-            desired=primary if is_waiting else sole_receiver,
+            desired=desired,
             resource=replace(resource, has_provisioned_concurrency=concurrency is not None),
-            is_rolling_out=allocation == "IN_PROGRESS" or configuration.get("State") == "Pending",
-            failures={primary: failure} if failure and is_waiting else {},
+            is_rolling_out=allocation_status == "IN_PROGRESS" or configuration.get("State") == "Pending",
+            failures={primary: allocation_failure} if allocation_failure and awaits_allocation else {},
             problem=problem,
             is_complete=len(releases) == len(published),
         )
 
     def switch(self, access: ConnectionConfig, state: HostState[Alias], goal: Goal, changes: ChangeSender) -> None:
-        """Update the alias unless it changed since the read. Clear the weights, or a canary keeps its share."""
+        """Point the alias at the goal's version, and clear its weights so that no canary version keeps any traffic."""
         alias = state.resource
-        if alias.version == goal.reference and (not alias.has_weights or goal.is_requested(state)):
-            return  # the alias already sends, or is about to send, all traffic to the version
+        points_to_goal = alias.version == goal.reference
+        if points_to_goal and not alias.has_weights:
+            return
+        if points_to_goal and goal.is_requested(state):
+            return  # Lambda has accepted the switch, so the version has, or is about to get, all traffic
         changes.send(
             "PUT",
             client.get_alias_path(access),
@@ -206,7 +220,7 @@ class AwsLambda(HostingProvider[Alias]):
             confirms=lambda body: dig(body, "FunctionVersion") == goal.reference,
             body={
                 "FunctionVersion": goal.reference,
-                "RevisionId": alias.revision_id,
+                "RevisionId": alias.revision_id,  # Lambda rejects the update if the alias changed since it was read
                 "RoutingConfig": {"AdditionalVersionWeights": {}},
             },
         )
@@ -239,7 +253,10 @@ class AwsLambda(HostingProvider[Alias]):
         return ResolvedParameters(notes=[("warning", warning) for warning in warnings], risks=risks)
 
     def check_access(self, access: ConnectionConfig, state: HostState[Alias]) -> list[Finding]:
-        """Identify the alias, and warn about a long history. UpdateAlias has no dry run to test permissions."""
+        """Report the alias's ARN, and warn if there are so many versions that reads are slow.
+
+        Write permission is not tested, because UpdateAlias has no dry run.
+        """
         arn = sanitise_text(state.resource.arn)
         findings = [Finding("ok", f"Found {arn}.", "alias", {"id": arn}), *super().check_access(access, state)]
         if (count := state.resource.version_count) > SLOW_VERSION_COUNT:
@@ -248,7 +265,7 @@ class AwsLambda(HostingProvider[Alias]):
         return findings
 
     def classify_error(self, access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:
-        """Treat both kinds of conflict as definitive. Someone else's change is never overwritten automatically."""
+        """Classify conflicts: 412 needs an operator, so that no one's change is overwritten, and 409 is retried."""
         if response.status == 412:
             message = "The alias was updated by someone else after the portal read it. Nothing was changed."
             return rejected_outcome(message, needs_operator=True, response=response)

@@ -26,9 +26,9 @@ COMPARED_SETTINGS = {
 
 
 def build_releases(versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
-    """Convert versions to releases, with the version name and commit from each description.
+    """Convert Lambda versions to releases, taking a version name and a commit hash from each description.
 
-    A version that is published without a description inherits the function's, so a repeated description is ignored.
+    A version that is published without a description inherits the function's, so only unique descriptions are parsed.
     """
     description_counts = Counter(version.get("Description") for version in versions)
     releases = []
@@ -37,13 +37,15 @@ def build_releases(versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
         is_unique = description_counts[version.get("Description")] == 1
         words = WORD_SEPARATOR_RE.split(description) if is_unique else []
         qualified_name = sanitise_text(f"{version['FunctionName']}:{version['Version']}")
+        version_name = next(filter(VERSION_RE.fullmatch, words), qualified_name)
+        commit = next(filter(COMMIT_RE.fullmatch, words), "")
         release = HostedDeployment(
             version["Version"],
             parse_timestamp(version.get("LastModified") or ""),
             ready=True,
-            served_production=None,  # an alias has no history
-            version=next(filter(VERSION_RE.fullmatch, words), qualified_name),
-            commit=next(filter(COMMIT_RE.fullmatch, words), ""),
+            served_production=None,  # unknown: Lambda does not record which versions an alias pointed to
+            version=version_name,
+            commit=commit,
             message=description,
         )
         releases.append(release)

@@ -90,8 +90,8 @@ def list_setting_risks(access: ConnectionConfig, slots: SlotPair) -> list[str]:
 
 
 def _fetch_moving_settings(access: ConnectionConfig, slot_name: str) -> list[str]:
-    """Return the settings that differ between the slots and move with a swap, except those that name the release."""
-    sticky_names = fetch_sticky_names(access)
+    """Return the settings that a swap would change in production, except those that only identify the release."""
+    sticky_names = fetch_sticky_names(access)  # sticky settings stay with their slot
     release_settings = {*IMAGE_SETTINGS, get_release_setting(access).lower()}
     path = f"{get_app_path(access)}/slotsdiffs"
     body = {"targetSlot": slot_name, "preserveVnet": True}

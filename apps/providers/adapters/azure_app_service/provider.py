@@ -105,7 +105,10 @@ class AzureAppService(HostingProvider[SlotPair]):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the usual accounts, plus one that ignores the endpoint because subscription IDs are global."""
+        """Return the identifiers by which the portal detects that two connections control the same app.
+
+        Subscription IDs are globally unique, so one identifier omits the API endpoint that the default ones include.
+        """
         subscription, group, app = (access.settings.get(name, "").strip() for name in self.account_settings)
         normalised_subscription = subscription.replace("-", "")
         resource = f"{normalised_subscription} {group} {app}"
@@ -139,12 +142,13 @@ class AzureAppService(HostingProvider[SlotPair]):
         slots = state.resource
         warnings = preflight.list_auto_swap_warnings(slots)
         if slots.staging.release and slots.staging.reference == slots.production.reference:
+            # Swapping identical releases would roll nothing back.
             warnings.append(f"Production and “{slots.staging.name}” report the same release, so neither is a target.")
         messages = [*preflight.list_blockers(access, slots), *warnings]
         return [preflight.check_permission(access), *(Finding("warning", message, "slots") for message in messages)]
 
     def review(self, access: ConnectionConfig, state: State, goal: Goal) -> ResolvedParameters:
-        """State which settings move and what keeps running, or why the slots cannot be swapped."""
+        """Review a planned slot swap: return why it is refused, or else its warnings and the settings that it moves."""
         slots = state.resource
         if slots.has_pending_operation:
             return ResolvedParameters(refusals=(f"{preflight.PENDING_OPERATION_MESSAGE} Try again when it has ended.",))
@@ -178,7 +182,7 @@ class AzureAppService(HostingProvider[SlotPair]):
         if blockers:
             message = " ".join([*blockers, "Nothing was changed."])
             raise ChangeFailedError(rejected_outcome(message, needs_operator=True))
-        if slots.production.reference == goal.reference:
+        if slots.production.reference == goal.reference:  # swapping again would take the release out of production
             return
 
         # As in the Azure CLI: `targetSlot` names the slot that is warmed up and swapped into production.
@@ -191,10 +195,13 @@ class AzureAppService(HostingProvider[SlotPair]):
             body={"targetSlot": slots.staging.name, "preserveVnet": True},
             base_url=client.get_base_url(access),
         )
-        # Azure confirms a swap with an empty response.
-        if response.status not in (200, 202) or (response.body.strip() and response.json()):
+        # Azure confirms a swap with an empty 200 or 202 response.
+        is_accepted = response.status in (200, 202)
+        has_unexpected_content = is_accepted and response.body.strip() and response.json()
+        if not is_accepted or has_unexpected_content:
             raise InvalidResponseError(f"{self.name} did not confirm the swap.")
         changes.completed.append(f"Azure accepted the swap that brings {goal.label} into production.")
+        # The swap is asynchronous. `verify` polls this URL to learn whether it failed.
         changes.evidence[OPERATION_URL_KEY] = client.get_relative_url(access, response.headers.get("location", ""))
 
     def classify_error(self, access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:
@@ -206,14 +213,14 @@ class AzureAppService(HostingProvider[SlotPair]):
         return rejected_outcome(message, needs_operator=True, response=response, error_text=error_text)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Wait until production has the release. Only the swap's own operation can report that it failed."""
+        """Check whether production has the release. If it does not yet, ask Azure whether the swap operation failed."""
         verification = super().verify(access, call, attempt)
         operation_url = attempt.accepted_evidence.get(OPERATION_URL_KEY)
         if verification.status is not VerificationStatus.NOT_YET or not operation_url:
             return verification
         url_without_query, _, _ = operation_url.partition("?")
         try:
-            response = client.send_read(access, operation_url, shown=url_without_query)
+            response = client.send_read(access, operation_url, shown=url_without_query)  # `shown` is what is logged
         except ProviderError as error:
             return replace(verification, message=f"{verification.message} The swap's status is unknown. {error}")
         if response.status not in FAILED_OPERATION_STATUSES:

@@ -81,17 +81,26 @@ def read_slots(access: ConnectionConfig) -> HostState[SlotPair]:
     app_path = get_app_path(access)
     name = access.settings.get("slot", "").strip() or _choose_slot(access, app_path)
     slot_path = f"{app_path}/slots/{quote_path_segment(name, 'a slot name')}"
-    # Pending operations are read before the content. In the other order, a swap could end between the two reads, and
-    # the slots would appear idle and not yet swapped.
+    # Read both sites, which report pending operations, before the releases in them. In the other order, a swap could
+    # end between the reads, and the slots would appear idle and not yet swapped.
     production_site = fetch_properties(access, app_path, "The app")
     staging_site = fetch_properties(access, slot_path, f"The slot “{name}”")
-    slots = SlotPair(
-        _read_slot(access, "production", app_path, production_site), _read_slot(access, name, slot_path, staging_site)
-    )
+    production = _read_slot(access, "production", app_path, production_site)
+    staging = _read_slot(access, name, slot_path, staging_site)
+    slots = SlotPair(production, staging)
+
     serving, problem = _get_traffic(slots)
     is_changing = slots.has_pending_operation or slots.is_swap_prepared
-    desired = slots.production.reference if len(serving) <= 1 and not is_changing else ""
-    return HostState(_list_releases(slots), serving, desired, slots, is_changing, problem=problem, is_complete=True)
+    is_traffic_split = len(serving) > 1
+    return HostState(
+        releases=_list_releases(slots),
+        serving=serving,
+        desired="" if is_traffic_split or is_changing else production.reference,  # the release meant to get all traffic
+        resource=slots,
+        is_rolling_out=is_changing,
+        problem=problem,
+        is_complete=True,  # there are no releases besides those in the two slots
+    )
 
 
 def fetch_sticky_names(access: ConnectionConfig) -> dict[str, set[str]]:
@@ -123,22 +132,23 @@ def _choose_slot(access: ConnectionConfig, app_path: str) -> str:
 
 
 def _read_slot(access: ConnectionConfig, name: str, path: str, site: Mapping[str, object]) -> Slot:
+    """Read a slot, and identify its release by the configured app setting, its image or its active deployment."""
     config = fetch_properties(access, f"{path}/config/web", f"The configuration of “{name}”")
     runtime = config.get("linuxFxVersion") or config.get("windowsFxVersion") or ""
     if get_release_setting(access):
         release = _identify_by_setting(access, path)
     elif runtime.upper().startswith(CONTAINER_PREFIX):
         release = _identify_by_image(runtime[len(CONTAINER_PREFIX) :].strip())
-    else:  # the slot's own Kudu site lists its deployments, so a stopped slot may not respond
+    else:  # deployments are listed by a service inside the slot (Kudu), which may not respond if the slot is stopped
         release = _identify_by_deployment(access, path) if _is_running(site) else None
     return Slot(name, site, config, release)
 
 
 def _identify_by_setting(access: ConnectionConfig, path: str) -> HostedDeployment | None:
-    """Identify a slot's release by the configured app setting. Return None if it is empty or stays with the slot."""
+    """Identify a slot's release by the configured app setting. Return None if that is empty or is not swapped."""
     name = get_release_setting(access)
     if name.lower() in fetch_sticky_names(access)["AppSetting"]:
-        return None  # it would show the same value after a swap
+        return None  # a sticky setting stays with its slot, so it does not follow the release
     app_settings = fetch_properties(access, f"{path}/config/appsettings/list", "The app settings", method="POST")
     version = sanitise_text(app_settings.get(name))
     if not version:
@@ -147,6 +157,7 @@ def _identify_by_setting(access: ConnectionConfig, path: str) -> HostedDeploymen
 
 
 def _identify_by_image(image: str) -> HostedDeployment | None:
+    """Identify a release by an image name such as "registry/app:1.2@sha256:…", if it has a digest or a specific tag."""
     name, _, digest = image.partition("@")
     _, _, last_segment = name.rpartition("/")
     _, _, tag = last_segment.partition(":")
@@ -161,6 +172,7 @@ def _identify_by_image(image: str) -> HostedDeployment | None:
 
 
 def _identify_by_deployment(access: ConnectionConfig, path: str) -> HostedDeployment | None:
+    """Return the slot's active, successful deployment, or None. Whether it has served production is unknown."""
     for deployment in iter_collection(access, f"{path}/deployments", "The deployments"):
         properties = deployment["properties"]
         if properties.get("active") and properties.get("status") == DEPLOYMENT_SUCCEEDED:
@@ -172,7 +184,11 @@ def _identify_by_deployment(access: ConnectionConfig, path: str) -> HostedDeploy
 
 
 def _list_releases(slots: SlotPair) -> tuple[HostedDeployment, ...]:
-    """List the releases, newest first. Images are undated, so a slot that changed since the last swap comes first."""
+    """List the releases in the production and staging slots, newest first.
+
+    Images have no date, so the order is inferred. After a swap, staging holds the older release, unless it has been
+    modified since.
+    """
     production = slots.production.release
     staging = slots.staging.release
     releases = [replace(production, served_production=True)] if production else []
@@ -183,7 +199,7 @@ def _list_releases(slots: SlotPair) -> tuple[HostedDeployment, ...]:
     changed_at = staging.created_at or parse_timestamp(slots.staging.site.get("lastModifiedTimeUtc"), default_zone=UTC)
     if swapped_at is None:
         is_staging_newer = True
-    else:
+    else:  # the swap itself modifies the slot shortly afterwards, so ignore changes in that period
         is_staging_newer = changed_at is not None and changed_at > swapped_at + SWAP_CLEANUP_TIME
     return (staging, *releases) if is_staging_newer else (*releases, staging)
 
@@ -192,7 +208,7 @@ def _get_traffic(slots: SlotPair) -> Traffic:
     """Return each release's percentage of the production traffic, or the reason why that is unknown."""
     production = slots.production
     staging = slots.staging
-    routed = slots.routed_percentages
+    routed = slots.routed_percentages  # production traffic diverted to other slots, by slot host name
     if not production.is_running:
         return Traffic({}, "The production slot is stopped.")
     if not production.reference:
@@ -201,10 +217,12 @@ def _get_traffic(slots: SlotPair) -> Traffic:
         routes_only_to_staging = list(routed) == [staging.site.get("defaultHostName")]
         if not staging.reference or not routes_only_to_staging:
             return Traffic({}, "Some production traffic is routed to a slot with an unknown release.")
-    percent = sum(routed.values()) if staging.reference != production.reference else 0
-    shares = {production.reference: 100 - percent}
-    if percent:
-        shares[staging.reference] = percent
+
+    # If both slots run the same release, it gets all the traffic however that is routed.
+    staging_percent = sum(routed.values()) if staging.reference != production.reference else 0
+    shares = {production.reference: 100 - staging_percent}
+    if staging_percent:
+        shares[staging.reference] = staging_percent
     return Traffic(shares)
 
 

@@ -64,12 +64,15 @@ class Cachet(StatusPageProvider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report whether the requested incident, update or component status exists."""
+        """Report whether the requested incident, update or component status exists (DESIRED) or not (OTHER).
+
+        A post is recognised by the attempt's marker, which is hidden in its text.
+        """
         if call.action == "component_status":
             return _observe_component(access, call)
         if call.action == "resolve":
             return _observe_resolution(access, call)
-        if not attempt:  # an earlier step of this run may create the incident
+        if not attempt:  # nothing to look up yet: there is no marker, and an earlier step may create the incident
             return Observation(ObservedState.OTHER, "Not posted to the status page yet.", {"written": "no"})
         if call.action == "create":
             marked_resource = find_incident_by_marker(access, attempt.marker)
@@ -84,8 +87,8 @@ class Cachet(StatusPageProvider):
         return Observation(
             ObservedState.DESIRED,
             f"{subject} on the status page.",
-            {"written": "yes"},
-            {"id": sanitise_text(marked_resource["id"])},
+            identity={"written": "yes"},
+            readings={"id": sanitise_text(marked_resource["id"])},
         )
 
     @always_returns_outcome
@@ -109,6 +112,7 @@ class Cachet(StatusPageProvider):
         return access.base_url
 
     def _create_incident(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Post a new incident. Its message has a hidden marker, by which it is found if the response is lost."""
         parameters = call.parameters
         state = INCIDENT_STATES[parameters.get("status") or "investigating"]
         body: dict[str, object] = {
@@ -116,7 +120,7 @@ class Cachet(StatusPageProvider):
             "message": append_marker(parameters["body"], attempt.marker),
             "status": state,
             "visible": True,  # otherwise only signed-in users can see it
-            "notifications": parameters.get("notify") is not False,
+            "notifications": parameters.get("notify") is not False,  # on unless explicitly disabled
         }
         if component_states := parameters.get("components"):
             body["components"] = read_status_page_prerequisite(lambda: _serialize_components(access, component_states))
@@ -129,7 +133,7 @@ class Cachet(StatusPageProvider):
             API.extract_error_text(access, response),
             operation,
             success_message,
-            {"name": parameters["name"], "status": state},
+            expected={"name": parameters["name"], "status": state},
         )
 
     def _add_incident_update(
@@ -144,12 +148,12 @@ class Cachet(StatusPageProvider):
             status = call.parameters.get("status") or get_state_name(incident, INCIDENT_STATES) or "investigating"
             operation = f"update “{name}”"
             success_message = f"Posted an update to “{name}” in Cachet."
-        message = append_marker(call.parameters["body"], attempt.marker)
+        message = append_marker(call.parameters["body"], attempt.marker)  # hidden; finds the post after a lost response
         body: dict[str, object] = {"status": INCIDENT_STATES[status], "message": message}
         response = API.mutate(access, attempt, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
-        return outcomes.classify_response(
-            response, API.extract_error_text(access, response), operation, success_message, {"status": body["status"]}
-        )
+        error_text = API.extract_error_text(access, response)
+        expected_attributes = {"status": body["status"]}
+        return outcomes.classify_response(response, error_text, operation, success_message, expected_attributes)
 
     def _set_component_status(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         page_component = read_status_page_prerequisite(lambda: get_component(access, call.parameters["component"]))

@@ -71,14 +71,15 @@ def _check_user_count(access: ConnectionConfig, call: ActionCall) -> CheckResult
     expectation = "" if minimum is None else f"; expected at least {minimum:g}"
     message = f"Clerk reports {user_count} users{expectation}."
     status = "done" if passed else "failed"
-    return CheckResult(passed, message, ((status, message),), value=float(user_count))
+    status_lines = ((status, message),)
+    return CheckResult(passed, message, status_lines, value=float(user_count))
 
 
 def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
     keys = dig(get_json(access, "/jwks", "The signing keys"), "keys")
     if not isinstance(keys, list):
         message = "Clerk returned an invalid key set."
-        return CheckResult(None, message, (("unknown", message),))
+        return CheckResult(None, message, (("unknown", message),))  # None: neither passed nor failed
     if keys:
         noun = "signing key" if len(keys) == 1 else "signing keys"
         message = f"Clerk returned {len(keys)} {noun}."
