@@ -71,7 +71,7 @@ class BranchActions:
     def _observe_from_source(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
     ) -> Observation:
-        """Report whether the branch exists and contains the source commit. Later commits are not drift."""
+        """Report DESIRED if the branch contains the source commit, even with later commits on top, and else OTHER."""
         branch = call.parameters["branch"]
         source = call.parameters["source"]
         source_sha = self.resolve_commit(access, source)
@@ -80,7 +80,7 @@ class BranchActions:
             summary = f"Branch {branch} does not exist yet. {source} is at {source_sha[:7]}."
             return Observation(ObservedState.OTHER, summary, {"branch": "absent", "source": source_sha})
         newer_count = self.count_newer_commits(access, source_sha, head_sha)
-        if newer_count is None:
+        if newer_count is None:  # the source commit is not an ancestor of the branch
             summary = f"{branch} already exists at {head_sha[:7]} and is not based on {source} ({source_sha[:7]})."
             return Observation(ObservedState.OTHER, summary, {"branch": head_sha, "source": source_sha})
         noun = "commit" if newer_count == 1 else "commits"
@@ -96,6 +96,7 @@ class BranchActions:
     def _observe_backup(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
     ) -> Observation:
+        """Report whether a backup branch exists at the branch's current head (DESIRED) or not yet (OTHER)."""
         branch = call.parameters.get("branch") or self.get_production_branch(access)
         head_sha = self.get_head_sha(access, branch)
         if not head_sha:
@@ -107,6 +108,7 @@ class BranchActions:
         return Observation(ObservedState.OTHER, f"{branch} ({head_sha[:7]}) is not backed up yet.", {"head": head_sha})
 
     def _apply_backup(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Create a backup branch at the current head of the given branch, or of the production branch."""
         branch = call.parameters.get("branch") or read_prerequisite(partial(self.get_production_branch, access))
         head_sha = read_prerequisite(partial(self.get_head_sha, access, branch))
         if not head_sha:
@@ -117,6 +119,7 @@ class BranchActions:
     def _observe_restore(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
     ) -> Observation:
+        """Report whether the branch has the same files as the commit to restore (DESIRED) or not yet (OTHER)."""
         branch = call.parameters["branch"]
         commit = self.resolve_commit(access, call.parameters["commit"])
         head_sha = self.get_head_sha(access, branch)
@@ -130,14 +133,16 @@ class BranchActions:
         return Observation(ObservedState.OTHER, summary, {"branch": head_sha, "commit": commit})
 
     def _apply_restore(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Create a branch on top of the production branch, with one commit that restores an earlier commit's files."""
         branch = call.parameters["branch"]
+        # read_prerequisite() reports a failed read as "nothing was sent", since no write has happened yet.
         commit = read_prerequisite(partial(self.resolve_commit, access, call.parameters["commit"]))
         base = read_prerequisite(partial(self.get_production_branch, access))
         base_sha = read_prerequisite(partial(self.get_head_sha, access, base))
         if not base_sha:
             return rejected_outcome(f"Base branch {base} not found. Nothing was changed.")
         existing_head_sha = read_prerequisite(partial(self.get_head_sha, access, branch))
-        if existing_head_sha:
+        if existing_head_sha:  # with matching contents, it would have been observed as already restored
             message = f"Branch {branch} already exists, and its contents differ from {commit[:7]}. Nothing was changed."
             return rejected_outcome(f"{message} Choose another name.", needs_operator=True)
         commit_message = f"Roll back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"

@@ -90,7 +90,10 @@ def validate_pull_request_numbers(action: str, parameters: Mapping[str, Any], re
 
 
 def build_freeze_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that undoes a freeze or the lifting of one, or None if the step changed nothing."""
+    """Return the call that undoes freezing or unfreezing a branch, or None if that changed nothing.
+
+    `baseline` is the branch's state before `call` ran.
+    """
     if baseline.state is not ObservedState.OTHER:  # the branch was already as desired, or could not be read
         return None
     previous_state = baseline.identity.get("freeze")
@@ -104,8 +107,8 @@ def build_freeze_inverse(call: ActionCall, baseline: Observation) -> ActionCall 
 def verify_workflow_run(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Verify an observed run. Any conclusion other than success is a permanent failure."""
-    if observation.state is ObservedState.DESIRED:
+    """Map a CI workflow run to a verification: satisfied if it succeeded, violated if it ended otherwise."""
+    if observation.state is ObservedState.DESIRED:  # the run succeeded
         return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
     conclusion = observation.readings.get("conclusion")  # set once the run has ended
     if observation.state is ObservedState.OTHER and conclusion:
@@ -132,8 +135,9 @@ def _build_create_branch_action(terms: CodeHostTerms) -> Action:
 
 
 def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    """Declare the branch actions in a code host's own terms. Backup and restore inherit the settings of `create`."""
     create = _build_create_branch_action(terms)
-    keep = replace(
+    back_up = replace(
         create,
         name="keep_branch",
         title="Back up a branch",
@@ -162,7 +166,7 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
             OPTIONAL_BRANCH_PARAMETER,
         ),
         risk=Risk.DESTRUCTIVE,
-        idempotency_class=IdempotencyClass.ABSOLUTE,
+        idempotency_class=IdempotencyClass.ABSOLUTE,  # sets a fixed state, so it is safe to repeat
         undo="Force-reset the branch to the head of the backup branch.",
         usual_seconds=3,
         timeout_seconds=60,
@@ -171,18 +175,21 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         changes_release=True,
         roles=(CODE_ROLE,),
     )
-    return create, restore, keep, reset
+    return create, restore, back_up, reset
 
 
 def _build_revert_command(terms: CodeHostTerms) -> CommandLine:
-    """Declare `git revert` as the manual command that the revert action replaces in a playbook."""
+    """Describe `git revert`, so that a playbook's manual step that runs it can be replaced by the revert action.
+
+    In the templates, `a|b` lists alternatives and `[...]` is optional.
+    """
     return CommandLine(
         "git revert {commit}",
         f"Revert the {terms.request_noun}",
         unless={"commit": "*..*"},  # not for a range of commits
-        switches="--edit -e --no-edit --signoff -s",
-        ignored_options="--mainline -m",
-        covers=(
+        switches="--edit -e --no-edit --signoff -s",  # ignored options that take no value
+        ignored_options="--mainline -m",  # ignored options that take a value
+        covers=(  # adjacent commands that the action makes unnecessary
             "git commit|pull|push",
             "git pull|push origin [{branch}]",
             "git checkout|switch main|master",
@@ -210,7 +217,7 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
             Parameter("title", "Title"),
             Parameter("text", "Description", required=False),
         ),
-        idempotency_class=IdempotencyClass.FINDABLE,
+        idempotency_class=IdempotencyClass.FINDABLE,  # a retry can find the request that an earlier attempt opened
         undo=f"Close the {noun} in {terms.name}.",
         settle_seconds=3,
     )
@@ -244,7 +251,7 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
             Parameter("method", "Merge method", kind="choice", required=False, choices=("merge", "squash", "rebase")),
         ),
         risk=Risk.DISRUPTIVE,
-        idempotency_class=IdempotencyClass.ABSOLUTE,
+        idempotency_class=IdempotencyClass.ABSOLUTE,  # safe to repeat
         undo=f"Revert the {noun}.",
         usual_seconds=4,
         timeout_seconds=3600,  # a merge queue runs its checks first
@@ -255,6 +262,11 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
 
 
 def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    """Declare the CI workflow and deployment status actions.
+
+    A marker is a tracking ID passed as a workflow input, by which a retry finds the run that it already started.
+    Without one, a retry could start a second run, so `dispatch_unmarked` is attempted only once.
+    """
     dispatch = Action(
         name="dispatch_workflow",
         title="Run a workflow and wait for the result",

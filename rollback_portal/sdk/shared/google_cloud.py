@@ -121,7 +121,10 @@ def declare_credentials(permissions: str) -> tuple[Field, ...]:
 
 
 def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
-    """Return the service account or the pool that the portal's identity acts as, if the connection is federated."""
+    """Return the Google account that the connection uses through the portal's own identity, without a stored key.
+
+    That is the impersonated service account, or else the workload identity pool. Empty unless it uses federation.
+    """
     try:
         identity = _get_identity(access)
     except AccessDeniedError:  # invalid credentials cannot act as anyone
@@ -145,7 +148,8 @@ def get_access_token(access: ConnectionConfig) -> str:
             "key.",
             cause=INVALID_CREDENTIALS,
         )
-    # The portal reaches Google's token endpoint itself, so a runner's allowlist needs only the API.
+    # Google's own token endpoint is called directly rather than through the runner (the agent that proxies this
+    # connection's requests), so that the runner's allowlist needs only the API.
     token_access = access if access.base_url else replace(access, runner=None)
     subject_token = read_identity_token(access, IDENTITY_FILE_VARIABLE) if identity.is_federated else ""
     return oauth_tokens.get_cached_token(
@@ -156,12 +160,14 @@ def get_access_token(access: ConnectionConfig) -> str:
 def get_cluster_token(access: ConnectionConfig) -> str:
     """Return a service account's token for a GKE cluster.
 
-    The portal's own federated token is never returned, because users choose the URL that receives it.
+    The token goes to a user-supplied cluster URL, so it must never be the portal's own federated token.
     """
-    if not _get_identity(access).email:
+    service_account_email = _get_identity(access).email
+    if not service_account_email:
         raise AccessDeniedError(
             "For GKE, the credential configuration must impersonate a service account.", cause=INVALID_CREDENTIALS
         )
+    # The connection's URL and runner lead to the cluster, but the token must come directly from Google.
     return get_access_token(replace(access, base_url="", runner=None))
 
 

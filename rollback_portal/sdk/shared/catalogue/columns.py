@@ -58,7 +58,7 @@ def classify_type_change(old_name: str, new_name: str) -> Severity:
         keeps_fraction_digits = new.scale >= old.scale or new.size == math.inf
         keeps_integer_digits = new.size - new.scale >= old.size - old.scale
         is_wider = keeps_fraction_digits and keeps_integer_digits
-    elif old.name == new.name and old.name.startswith(("time", "bit varying")):
+    elif old.name == new.name and old.name.startswith(("time", "bit varying")):  # `size` is the precision or length
         is_wider = new.size >= old.size
     else:
         is_wider = new.name in WIDER_TYPES.get(old.name, ())
@@ -139,7 +139,7 @@ def _compare_defaults(old: CatalogueObject, new: CatalogueObject, domains: Domai
         return
     if not old_default:
         yield build_change(old, "default_added", Severity.COMPATIBLE, "now has a default")
-    elif has_automatic_value(new, domains):
+    elif has_automatic_value(new, domains):  # it still has a default of some kind
         yield build_change(old, "default_changed", Severity.DATA_DEPENDENT, "has a different default")
     elif _rejects_null(new, domains):
         yield build_insert_failure(old, "default_removed", "is required and no longer has a default")

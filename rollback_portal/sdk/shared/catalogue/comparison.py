@@ -26,7 +26,9 @@ MAX_FUNCTION_ARGUMENTS = 100  # Postgres's own limit
 
 
 def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) -> list[SchemaChange]:
-    """Return the changes since `target`, worst first. Pure, and linear in the number of objects.
+    """Return the schema changes from the rollback target's snapshot to the present one, worst first.
+
+    Has no side effects, and takes time linear in the number of objects.
 
     Equal snapshots can still give an UNKNOWN change, if a migration history is unreadable.
     """
@@ -40,7 +42,10 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
 
 
 def _compare_existing_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield the changes to the target's objects, except tables and their parts, which are compared separately."""
+    """Yield the changes to database objects that existed in `target`, the schema of the release being restored.
+
+    Tables, with their columns and constraints, are compared separately.
+    """
     for key, old in target.objects.items():
         if old.kind in TABLE_KINDS:
             continue
@@ -54,15 +59,18 @@ def _compare_existing_objects(target: CatalogueSnapshot, present: CatalogueSnaps
 
 
 def _is_removal_reported_elsewhere(item: CatalogueObject, present: CatalogueSnapshot) -> bool:
-    """Return True if other changes cover a dropped object: a sequence by its column, a schema by its objects."""
-    if column_path := item.attributes.get("owned_by"):
+    """Return whether a dropped object needs no report of its own.
+
+    That applies to a sequence that was dropped with its column, and to a schema, whose contents are reported instead.
+    """
+    if column_path := item.attributes.get("owned_by"):  # only a sequence has an owning column
         column_key = f"column:{format_path(column_path)}"
         return column_key not in present.objects
     return item.kind == "schema"
 
 
 def _classify_new_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield a change for each object added since the target, except those that are reported with a table."""
+    """Yield a change for each database object in `present` but not in the older `target`, except table-owned ones."""
     # For each function name, the numbers of arguments that its existing overloads accept.
     argument_counts: defaultdict[tuple[str, ...], set[int]] = defaultdict(set)
     for key, old in target.objects.items():

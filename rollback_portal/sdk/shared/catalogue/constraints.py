@@ -49,7 +49,10 @@ class ConstraintComparison:
         }
 
     def iter_changes(self) -> Iterator[SchemaChange]:
-        """Yield a change for each rule that is enforced in only one of the snapshots."""
+        """Yield a change for each constraint that was added, removed or renamed.
+
+        Constraints are matched by the rule that they enforce (see `_identify`), not by name.
+        """
         old_rules = {self._identify(constraint) for constraint in self.old_constraints}
         new_rules = {self._identify(constraint) for constraint in self.new_constraints}
         for constraint in self.new_constraints:
@@ -103,7 +106,7 @@ class ConstraintComparison:
         if expressions.has_null_alternative(expression, self.null_columns):
             return True
         if columns and columns.issubset(self.null_columns):
-            return expressions.is_null_for_null_input(expression)
+            return expressions.is_null_for_null_input(expression)  # a CHECK that evaluates to NULL passes
 
         # The only other recognised case is a check on one added column that has an integer default.
         if len(columns) != 1:
@@ -125,17 +128,17 @@ class ConstraintComparison:
         return False
 
     def _skips_old_rows(self, foreign_key: CatalogueObject) -> bool:
-        """Return True if the foreign key does not apply to rows that old code inserts, because they hold NULL."""
+        """Return whether Postgres skips the foreign key for old code's inserts, which leave `null_columns` NULL."""
         columns = _get_used_columns(foreign_key)
-        if foreign_key.attributes.get("match_full"):
+        if foreign_key.attributes.get("match_full"):  # MATCH FULL skips a row only if its whole key is NULL
             return all(column in self.null_columns for column in columns)
         return any(column in self.null_columns for column in columns)
 
     def _accepts_old_rows(self, index: CatalogueObject) -> bool:
-        """Return True if a new index is known not to reject the rows that old code writes."""
+        """Return whether a new index is known to accept every row that code written for the old schema inserts."""
         attributes = index.attributes
         if any(expressions.can_raise(attributes.get(name, "")) for name in ("expression", "predicate")):
-            return False
+            return False  # evaluating the index's expression or WHERE clause could itself fail
         rejects_conflicts = attributes.get("unique") or attributes.get("exclusion")
         if not rejects_conflicts:
             return True
@@ -146,7 +149,7 @@ class ConstraintComparison:
         are_nulls_distinct = not attributes.get("nulls_not_distinct")
         if has_null_key_column and are_nulls_distinct:
             return True
-        if attributes.get("exclusion"):
+        if attributes.get("exclusion"):  # the remaining cases hold only for uniqueness
             return False
 
         # A unique index is satisfied if a new key column generates unique values, or if an old index was as strict.
@@ -157,7 +160,7 @@ class ConstraintComparison:
 
 
 def find_blocked_deletes(part: CatalogueObject, context: SchemaContext) -> SchemaChange | None:
-    """Return a change if a new foreign key stops old code from deleting the rows that newer code refers to."""
+    """Return a change if `part` is a new foreign key that can block deletes from a table of the old schema."""
     if part.kind != "foreign_key" or part.attributes.get("on_delete") not in BLOCKING_ACTIONS:
         return None
     parent = context.get_referenced_path(part)
@@ -169,9 +172,10 @@ def find_blocked_deletes(part: CatalogueObject, context: SchemaContext) -> Schem
 
 
 def _classify_removal(constraint: CatalogueObject) -> SchemaChange:
+    """Return the change for a dropped constraint or index, rated by how old code may have relied on it."""
     attributes = constraint.attributes
-    rejected_duplicates = attributes.get("unique") or attributes.get("exclusion")
-    if rejected_duplicates and not attributes.get("invalid"):
+    enforced_uniqueness = attributes.get("unique") or attributes.get("exclusion")
+    if enforced_uniqueness and not attributes.get("invalid"):  # ON CONFLICT could never use an invalid index
         predicate = "was dropped or changed, so `ON CONFLICT` cannot use it and duplicates are accepted"
         return build_change(constraint, "uniqueness_removed", Severity.MAY_BREAK, predicate)
     if constraint.kind == "index":

@@ -57,8 +57,8 @@ def accepts_integer(expression: str, value: int) -> bool:
 
 
 def can_raise(expression: str) -> bool:
-    """Return True if evaluating the expression may fail for some row, apart from a numeric overflow."""
-    unquoted_text = _QUOTED_RE.sub("_", expression)
+    """Return whether evaluating an SQL expression may raise an error for some row, ignoring numeric overflow."""
+    unquoted_text = _QUOTED_RE.sub("_", expression)  # so that quoted text is not mistaken for SQL syntax
     called_functions = _CALL_RE.findall(unquoted_text)
     if any(name not in INFALLIBLE_FUNCTIONS for name in called_functions):
         return True

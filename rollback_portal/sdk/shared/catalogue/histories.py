@@ -15,16 +15,17 @@ from rollback_portal.sdk.shared.migration_tables import StrictTool, find_strict_
 
 
 def compare_histories(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield at most one change for each of the target's migration history tables.
+    """Compare the migration history tables of the rollback target's schema with their present contents.
 
-    A table that was added later is ignored, because it belongs to a migration tool that the target does not use.
+    Yield at most one change per table. A table added later belongs to a tool that the target does not use.
     """
     present_histories = {history.key: history for history in present.histories}
     for old in target.histories:
         new = present_histories.get(old.key)
         if new is None:
-            continue  # the table's removal is reported
-        # Several tools use the same table name. A `dirty` column tells them apart.
+            continue  # compare_tables() reports the table's removal
+        # A strict tool refuses to run if the history has migrations that it does not know. Several tools share a
+        # table name, and a `dirty` column tells them apart.
         dirty_column_key = f"column:{format_path((old.schema, old.table, 'dirty'))}"
         tool = find_strict_tool(old.table, has_dirty_column=dirty_column_key in target.objects)
         if change := _compare_history(old, new, tool):
@@ -54,6 +55,7 @@ def _compare_history(old: MigrationHistory, new: MigrationHistory, tool: StrictT
 
 
 def _build_unreadable_change(new: MigrationHistory, tool: StrictTool) -> SchemaChange:
+    """Report a migration history table that is unreadable now, or was unreadable in the rollback target's snapshot."""
     name = get_object_name(new.key)
     consequence = f"so it is unknown whether {tool.name} accepts the present history"
     if new.entries is None:

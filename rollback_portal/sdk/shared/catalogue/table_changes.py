@@ -21,25 +21,31 @@ WRITABLE_FORMS = ("table", "partitioned table")
 
 
 def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield the changes to all tables and views. The parts of a removed table are not reported separately."""
+    """Yield the changes to tables and views from the rollback target's schema to the present one.
+
+    The columns and constraints of a removed table are not reported separately.
+    """
     old_tables = group_tables(target)
     new_tables = group_tables(present)
-    old_paths = _resolve_renamed_tables(old_tables, new_tables)  # the old path of each renamed table, by its new path
+    # This also modifies `new_tables`, so that a renamed table is compared under its old path.
+    renamed_from = _resolve_renamed_tables(old_tables, new_tables)  # maps each new path to the old one
     domains = {item.attributes.get("sql_name", ""): item for item in present.objects.values() if item.kind == "domain"}
-    context = SchemaContext(old_tables, old_paths, domains)
+    context = SchemaContext(old_tables, renamed_from, domains)
+
     for path, old in old_tables.items():
         if path not in new_tables:
             yield build_removal(old.definition)
         elif new_tables[path] != old:
             yield from _compare_table(old, new_tables[path], context)
+
     for path, new in new_tables.items():
-        if path in old_paths:
+        if path in renamed_from:
             predicate = f"was renamed to `{new.definition.name}`, and a view has its old name"
-            renamed_table = old_tables[old_paths[path]]
+            renamed_table = old_tables[renamed_from[path]]
             yield build_change(renamed_table.definition, "table_renamed", Severity.COMPATIBLE, predicate)
         elif path not in old_tables:
             yield build_addition(new.definition)
-            for part in new.parts.values():
+            for part in new.parts.values():  # a new table's foreign keys can block deletes from existing tables
                 if change := find_blocked_deletes(part, context):
                     yield change
 
@@ -56,9 +62,9 @@ def _resolve_renamed_tables(
         view = new_tables.get(path)
         if view is None or view.form != "view":
             continue
-        if old.form not in WRITABLE_FORMS:
+        if old.form not in WRITABLE_FORMS:  # it was not a real table before
             continue
-        projection = parse_projection(view)
+        projection = parse_projection(view)  # None unless the view is a plain `SELECT columns FROM table`
         if projection is None:
             continue
         selects_from_new_table = projection.source in new_tables and projection.source not in old_tables
@@ -73,14 +79,17 @@ def _resolve_renamed_tables(
 
 
 def _compare_table(old: Table, new: Table, context: SchemaContext) -> Iterator[SchemaChange]:
+    """Yield the changes to a table or view that exists in both snapshots. Its `form` says which kind it is."""
     if old.form != new.form:
         yield build_change(old.definition, "table_replaced", Severity.MAY_BREAK, f"is now a {new.form}")
         return
-    # The generic comparison skips the attributes that are compared below.
-    handled = ["row_security", "forced_row_security", "unpopulated"]
-    if _is_extended_projection(old, new):  # only the view's column list differs, and columns are compared below
-        handled += ["definition", "plain_query"]
-    yield from compare_remaining(old.definition, new.definition, handled)
+
+    # compare_remaining() reports any differing attribute, except those that have a specific comparison below.
+    compared_below = ["row_security", "forced_row_security", "unpopulated"]
+    if _is_extended_projection(old, new):  # a view whose query differs only in the columns that it selects
+        compared_below += ["definition", "plain_query"]
+    yield from compare_remaining(old.definition, new.definition, handled=compared_below)
+
     if new.definition.attributes.get("unpopulated") and not old.definition.attributes.get("unpopulated"):
         yield build_change(old.definition, "view_unpopulated", Severity.MAY_BREAK, "is not populated")
     yield from _compare_columns(old, new, context)
@@ -115,7 +124,7 @@ def _compare_columns(old: Table, new: Table, context: SchemaContext) -> Iterator
     for name, column in new_columns.items():
         if name in old_columns:
             continue
-        if new.form in ("view", "materialized view"):
+        if new.form in ("view", "materialized view"):  # a view's column has no constraints of its own
             yield build_addition(column)
         else:
             yield columns.classify_new_column(column, context.domains)
@@ -145,7 +154,7 @@ def _compare_row_security(old: Table, new: Table) -> Iterator[SchemaChange]:
     if old_mode != new_mode:
         predicate = f"had row-level security {old_mode}, and now has it {new_mode}"
         yield build_change(old.definition, "row_security_changed", Severity.MAY_BREAK, predicate)
-    elif new.definition.attributes.get("row_security"):
+    elif new.definition.attributes.get("row_security"):  # policies have an effect only while it is enabled
         yield from _compare_behaviour(old, new, "policy")
 
 

@@ -43,7 +43,7 @@ class Projection:
 
 
 def group_tables(snapshot: CatalogueSnapshot) -> dict[TablePath, Table]:
-    """Return the snapshot's tables and views."""
+    """Return the snapshot's tables and views by path, each with its parts: columns, indexes, constraints and so on."""
     tables = {}
     parts_by_table: defaultdict[TablePath, dict[str, CatalogueObject]] = defaultdict(dict)
     for key, catalogue_object in snapshot.objects.items():
@@ -79,19 +79,22 @@ def parse_projection(view: Table) -> Projection | None:
 
 
 def resolve_view(view: Table, projection: Projection, source: Table) -> Table:
-    """Return the source table as it appears through the view: with the view's name, column names and grants."""
-    path = view.definition.path
+    """Return the source table as it appears through the view: with the view's name, column names and grants.
+
+    A table's `parts` are its columns, indexes, constraints, triggers and so on.
+    """
+    view_path = view.definition.path
     source_name = source.definition.path[-1]
     # Map each source column to its name in the view. A column that the view hides still constrains inserts, so it
-    # gets a name that old code cannot have used.
+    # is kept as "table.column", which cannot be mistaken for a column of the old schema.
     column_names = {column: f"{source_name}.{column}" for column in source.get_parts("column")}
     for view_column, source_column in projection.source_columns.items():
         column_names[source_column] = view_column
 
     attributes = {**source.definition.attributes, "grants": view.definition.attributes.get("grants", [])}
-    parts = [_move_part(part, path, column_names) for part in source.parts.values()]
-    parts += [part for part in view.parts.values() if part.kind != "column"]
-    return Table(CatalogueObject("table", path, attributes), {part.key: part for part in parts})
+    parts = [_move_part(part, view_path, column_names) for part in source.parts.values()]
+    parts += [part for part in view.parts.values() if part.kind != "column"]  # the view's own triggers and rules
+    return Table(CatalogueObject("table", view_path, attributes), {part.key: part for part in parts})
 
 
 def _move_part(part: CatalogueObject, table: TablePath, column_names: Mapping[str, str]) -> CatalogueObject:
