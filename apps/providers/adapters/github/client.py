@@ -141,10 +141,11 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
         )
     error_text = extract_error_text(access, response)
     detail = f" Error: “{error_text}”." if error_text else ""
-    is_permanent = 400 <= response.status < 500 and response.status not in (408, 409, 425, 429)
+    transient_client_errors = (408, 409, 425, 429)  # timeout, conflict, too early, too many requests
+    is_permanent = 400 <= response.status < 500 and response.status not in transient_client_errors
     message = f"{subject} could not be read: GitHub returned {response.status}.{detail}{get_permission_hint(response)}"
     cause = ErrorCause.from_status(response.status, error_text)
-    error_class = AccessDeniedError if is_permanent else ProviderError
+    error_class = AccessDeniedError if is_permanent else ProviderError  # AccessDeniedError means "do not retry"
     return error_class(message, cause=cause)
 
 
@@ -169,7 +170,8 @@ def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = 
 def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", subject: str = "") -> Iterator[object]:
     """Yield a list's entries in GitHub's order (newest first), up to three pages. Raises ProviderError.
 
-    Pages are requested by number; the URL in the Link header is never followed.
+    `key` names the list if the response wraps it in an object, and `subject` describes it in error messages. Pages are
+    requested by number; the URL in the Link header is never followed.
     """
 
     def fetch_page(number: int) -> Page[object, int]:

@@ -36,10 +36,13 @@ PULL_REQUESTS_QUERY = (
 
 
 def compare_commits(access: ConnectionConfig, live: str, target: str) -> CommitComparison:
-    """Compare two commits. The reverse direction is requested only if the target has commits of its own."""
-    comparison = _fetch_comparison(access, target, live)
-    added = _build_range(access, _fetch_comparison(access, live, target)) if comparison["behind_by"] else CommitRange()
-    return CommitComparison(removed=_build_range(access, comparison), added=added)
+    """Return the commits that replacing `live` with `target` removes and adds."""
+    live_only = _fetch_comparison(access, base=target, head=live)
+    added = CommitRange()
+    if live_only["behind_by"]:  # the target also has commits that `live` lacks
+        target_only = _fetch_comparison(access, base=live, head=target)
+        added = _build_range(access, target_only)
+    return CommitComparison(removed=_build_range(access, live_only), added=added)
 
 
 def _fetch_comparison(access: ConnectionConfig, base: str, head: str) -> dict[str, object]:
@@ -58,11 +61,11 @@ def _fetch_comparison(access: ConnectionConfig, base: str, head: str) -> dict[st
 
 
 def _require_commits(access: ConnectionConfig, *shas: str) -> None:
-    """Raise UnknownCommitError for a missing commit.
+    """Raise UnknownCommitError if one of the commits does not exist, to explain a comparison that returned 404.
 
-    GitHub also responds with 404 if the token cannot see the repository, or if the commits have no common ancestor.
+    The comparison also returns 404 if the token cannot see the repository, or if the commits have no common ancestor.
     """
-    get_json(access, "", subject="The repository")
+    get_json(access, "", subject="The repository")  # raises if the repository is inaccessible
     for sha in shas:
         if find_commit(access, sha) is None:
             raise UnknownCommitError(f"Commit {sha[:12]} was not found in the GitHub repository.")

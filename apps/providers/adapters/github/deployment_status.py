@@ -62,6 +62,7 @@ def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     commit = call.parameters.get("commit") or ""
     deployment = read_prerequisite(partial(get_latest_deployment, access, environment, commit))
     description = str(call.parameters.get("text") or attempt.reason)[:MAX_DESCRIPTION_LENGTH]
+    # Without `auto_inactive: false`, a success status would also mark the earlier deployments as inactive.
     body = {"state": state, "description": description, "auto_inactive": False}
     path = f"{get_repository_path(access)}/deployments/{dig(deployment, 'id')}/statuses"
     response = API.mutate(access, attempt, "POST", path, body=body)

@@ -80,7 +80,7 @@ def build_issue_status(repository: object, issue: object) -> IssueStatus:
     closed_text = dig(issue, "closed_at")
     closed_at = parse_timestamp(closed_text) if isinstance(closed_text, str) else None
     reference = f"{str(repository).lower()}#{dig(issue, 'number')}"
-    return IssueStatus(reference, state.label, state.is_closed, state == DONE, closed_at)
+    return IssueStatus(reference, status=state.label, closed=state.is_closed, done=state == DONE, closed_at=closed_at)
 
 
 def parse_webhook(payload: Mapping[str, object]) -> tuple[IssueStatus, ...]:

@@ -60,12 +60,13 @@ _ISSUE_REFERENCE_RE = re.compile(
 
 def validate_parameters(parameters: Mapping[str, object]) -> Sequence[str]:
     """Return errors for an invalid issue reference, status or URL."""
-    errors = []  # "" stands for a valid value
+    errors = []  # the helpers return "" for a valid value, which is filtered out at the end
     if "issue" in parameters:
         errors.append(get_reference_error(parameters["issue"]))
     if status := parameters.get("status"):
         errors.append(issue_states.get_status_error(status))
-        is_valid_new_issue = "title" in parameters and not any(errors)
+        is_new_issue = "title" in parameters  # only issue creation takes both a status and a title
+        is_valid_new_issue = is_new_issue and not any(errors)
         if is_valid_new_issue and issue_states.parse_status(status).is_closed:
             errors.append("New GitHub issues are always open. Omit “status” and close the issue with “set_status”.")
     if "url" in parameters and not trackers.is_http_url(parameters["url"]):
@@ -99,7 +100,8 @@ def get_issue(access: ConnectionConfig, name: object) -> object:
     issue_number = parse_issue_number(access, name)
     response = API.read(access, f"{get_repository_path(access)}/issues/{issue_number}")
     if detect_move(response):
-        # Raises RepositoryMovedError if the repository itself was renamed.
+        # A redirect means that the repository or the issue has moved. If it is the repository, this read raises
+        # RepositoryMovedError.
         get_json(access, "", subject="The repository")
         raise AccessDeniedError(f"Issue #{issue_number} was transferred to another repository. Use its new reference.")
     if not response.ok:
@@ -120,11 +122,12 @@ def _observe_created(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     if issue is None:
         return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
     summary = f"Issue #{dig(issue, 'number')} exists: {sanitise_text(dig(issue, 'title'))}."
-    return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "html_url") or "")})
+    issue_url = str(dig(issue, "html_url") or "")
+    return Observation(ObservedState.DESIRED, summary, identity={"issue": "made"}, readings={"page": issue_url})
 
 
 def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> object:
-    """Return the latest issue that contains the marker, or None. GitHub's list includes pull requests."""
+    """Return the latest issue or pull request whose body contains a step's unique `marker`, or None."""
     query = {"state": "all", "sort": "created", "direction": "desc"}
     issues = paginate(access, "/issues", query, subject="The issue list")
     return next((issue for issue in issues if marker in str(dig(issue, "body") or "")), None)
@@ -143,6 +146,7 @@ def _build_issue_payload(call: ActionCall, attempt: AttemptContext) -> dict[str,
     description = escape_code_host_text("\n\n".join(filter(None, paragraphs)))
     title, description = fit_title(escape_code_host_text(parameters["title"]), description, MAX_TITLE_LENGTH)
 
+    # `verbatim` avoids escaping the description twice. The marker lets a retry find this issue.
     body: dict[str, object] = {"title": title, "body": _append_marker(description, attempt, verbatim=True)}
     if parameters.get("labels"):
         body["labels"] = list(parameters["labels"])
@@ -167,6 +171,7 @@ def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the step's comment exists, by the marker in its body. `attempt` is None before the step runs."""
     reference = f"#{parse_issue_number(access, call.parameters['issue'])}"
     if attempt is None:
         get_issue(access, call.parameters["issue"])  # raises if the issue does not exist
@@ -186,8 +191,9 @@ def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     url = call.parameters["url"]
     reference = f"#{dig(issue, 'number')}"
     texts = [str(dig(issue, "body") or ""), *_list_comment_bodies(access, call)]
-    if len(texts) > PER_PAGE * MAX_PAGES:  # comments are listed oldest first, so the latest were cut off
-        texts += _list_comment_bodies(access, call, RETRY_WINDOW)
+    if len(texts) > PER_PAGE * MAX_PAGES:
+        # The page limit may have cut off the latest comments, because they are listed oldest first.
+        texts += _list_comment_bodies(access, call, within=RETRY_WINDOW)
     if any(_contains_url(url, text) for text in texts):
         return Observation(ObservedState.DESIRED, f"{reference} links to {sanitise_text(url)}.", {"link": "there"})
     return Observation(

@@ -58,7 +58,7 @@ def choose_merge_method(rules: Sequence[object]) -> str:
             methods = [method for method in methods if method in allowed_methods]
         if dig(rule, "type") == "required_linear_history":
             methods = [method for method in methods if method != "merge"]
-    return methods[0] if methods else MERGE_METHODS[0]
+    return methods[0] if methods else MERGE_METHODS[0]  # if the rules allow none, let GitHub reject the merge
 
 
 def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> Outcome:
@@ -105,7 +105,7 @@ def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
         )
         pull = dig(response.json(), "data", "repository", "pullRequest") if response.ok else None
     except ProviderError:
-        pull = None  # the pull request itself shows whether it is merged
+        pull = None  # not fatal, because the caller learns of a merge from the REST API
     last_event = dig(pull, "timelineItems", "nodes", 0)
     if state := dig(pull, "mergeQueueEntry", "state"):
         return QueueStatus(state=sanitise_text(state).lower().replace("_", " "))

@@ -48,7 +48,10 @@ PERMISSION_PROBES = (
 
 
 def check_connection(access: ConnectionConfig, configured_name: str) -> list[Finding]:
-    """Return one finding per check. Raises only RepositoryMovedError."""
+    """Test the connection's token, permissions and branch rules. Raises only RepositoryMovedError.
+
+    `configured_name` is the repository name that the user entered, which is outdated if the repository was renamed.
+    """
     try:
         response = API.read(access, get_repository_path(access))
         if not response.ok:
@@ -61,7 +64,7 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
         return [Finding.from_error(error, "repository", "Check the repository name and the token.")]
 
     message = f"Authenticated with {_describe_token_type(access)}. Found repository {full_name}."
-    findings = [Finding("ok", message, "repository", {"repository": full_name})]  # it may have been renamed
+    findings = [Finding("ok", message, code="repository", names={"repository": full_name})]
     if sanitise_text(full_name).lower() != configured_name.strip().lower():
         message = (
             f"The repository is now named {sanitise_text(full_name)}. Steps still work, but update the name "
@@ -143,17 +146,17 @@ def _is_app(access: ConnectionConfig) -> bool:
 
 
 def _check_app_permissions(access: ConnectionConfig, body: object) -> list[Finding]:
-    """Check the permissions issued with the app's token. They are unknown for a token created elsewhere."""
+    """Check the GitHub App's write permissions. `body` is the repository's API payload."""
     if dig(body, "archived"):
         return _check_user_permissions(body)  # reports that the repository is archived
     granted = app_auth.get_token_permissions(access)
-    if not granted:
+    if not granted:  # permissions are known only for a token that the portal requested itself
         return []
     missing = [label for name, label in REQUIRED_APP_PERMISSIONS.items() if granted.get(name) != "write"]
     if not missing:
         return [Finding("ok", "The app has all required permissions.", "rights", may_write=True)]
     message = f"The app is missing write permission for: {', '.join(missing)}. "
-    level = "error" if granted.get("contents") != "write" else "warning"
+    level = "error" if granted.get("contents") != "write" else "warning"  # without "contents", no code can be changed
     return [
         Finding(
             level,
@@ -165,6 +168,7 @@ def _check_app_permissions(access: ConnectionConfig, body: object) -> list[Findi
 
 
 def _probe_permissions(access: ConnectionConfig) -> list[Finding]:
+    """Try to list each kind of resource that steps use, and return a warning for each that the token cannot read."""
     findings = []
     for path, permission, label in PERMISSION_PROBES:
         try:
@@ -249,6 +253,7 @@ def _check_rulesets(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("warning", str(error), "plan")]
     findings = [Finding("ok", "Rulesets are available, so branches can be frozen.", "plan")]
+    # The portal freezes a branch by creating a ruleset, whose name is a fixed prefix followed by the branch.
     freeze_name_prefix, _, _ = get_ruleset_name("<branch>").partition("<branch>")
     if any(str(dig(ruleset, "name")).startswith(freeze_name_prefix) for ruleset in rulesets):
         findings.append(Finding("warning", "A branch is currently frozen by a portal ruleset.", "freeze"))
@@ -262,7 +267,9 @@ def _check_environment_reviewers(access: ConnectionConfig) -> list[Finding]:
     """Warn about environments whose runs wait for a reviewer's approval in GitHub."""
     gated_names = []
     try:
-        for environment in paginate(access, "/environments", {}, "environments", "The environment list"):
+        for environment in paginate(
+            access, "/environments", query={}, key="environments", subject="The environment list"
+        ):
             rules = dig(environment, "protection_rules") or []
             if any(dig(rule, "type") == "required_reviewers" for rule in rules):
                 gated_names.append(sanitise_text(dig(environment, "name")))

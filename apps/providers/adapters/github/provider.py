@@ -151,6 +151,7 @@ class GitHub(Provider):
                 errors.append(sha_error)
         errors += validate_pull_request_numbers(call.action, parameters, "pull request")
         inputs = parameters.get("inputs", {})
+        # One of GitHub's 25 inputs is reserved for the marker that identifies the step's run.
         if not isinstance(inputs, dict) or len(inputs) >= MAX_WORKFLOW_INPUTS:
             errors.append("“inputs” must be an object with at most 24 keys.")
         return errors
@@ -184,7 +185,7 @@ class GitHub(Provider):
         """Verify that the effect is visible. A failed workflow run is a permanent failure."""
         observation = self.observe(access, call, attempt)
         handler = HANDLERS.get(call.action)
-        if observation.cause:
+        if observation.cause:  # the read failed, so try again later
             return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if handler and handler.verify:
             return handler.verify(access, call, attempt, observation)
@@ -234,7 +235,7 @@ class GitHub(Provider):
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the repository page that shows the change."""
-        if access.base_url not in ("", self.default_base_url):
+        if access.base_url not in ("", self.default_base_url):  # the web URL is known only for github.com
             return ""
         repository_url = f"https://github.com{get_repository_path(access).removeprefix('/repos')}"
         if call.action in issues.HANDLERS:
@@ -270,11 +271,12 @@ def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *arg
 
 
 def _apply_authenticated(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Authenticate and run the action. If GitHub denies access, drop the cached app token so that a retry renews it."""
     try:
         with app_auth.evict_token_on_denial(access):
             authenticated = read_prerequisite(lambda: app_auth.authenticate(access))
             outcome = HANDLERS[call.action].apply(authenticated, call, attempt)
-    except PrerequisiteReadError as error:
+    except PrerequisiteReadError as error:  # a transient failure before anything was written
         return Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True)
     if outcome.status in (401, 403):
         app_auth.evict_token(access)

@@ -51,14 +51,17 @@ def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     original = _get_pull(access, number)
     if not dig(original, "merged"):
         raise AccessDeniedError(f"Cannot revert pull request #{number} because it is not merged.")
-    identity = {"reverted": "no", "merged_as": dig(original, "merge_commit_sha")}
+    identity = {"reverted": "no", "merged_as": dig(original, "merge_commit_sha")}  # compared later to detect drift
     revert_pull = _find_revert(access, number, attempt)
     if revert_pull is None:
         message = f"No pull request reverts #{number} ({sanitise_text(dig(original, 'title'))}) yet."
         return Observation(ObservedState.OTHER, message, identity)
     message = f"Pull request #{dig(revert_pull, 'number')} reverts #{number} and is {_get_state_label(revert_pull)}."
     return Observation(
-        ObservedState.DESIRED, message, {**identity, "reverted": "yes"}, {"page": str(dig(revert_pull, "html_url"))}
+        ObservedState.DESIRED,
+        message,
+        identity={**identity, "reverted": "yes"},
+        readings={"page": str(dig(revert_pull, "html_url"))},
     )
 
 
@@ -79,6 +82,7 @@ def _open_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
         return outcomes.classify_failure(access, response, operation)
     if errors := dig(response.json(), "errors"):
         return _classify_revert_error(access, response, errors, number)
+    # The mutation and the field that holds its new pull request have the same name.
     new_pull = dig(response.json(), "data", "revertPullRequest", "revertPullRequest")
     return outcomes.classify_pull_response(access, response, new_pull, operation)
 
@@ -113,11 +117,13 @@ def _observe_opened(access: ConnectionConfig, call: ActionCall, attempt: Attempt
 
 
 def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Open a pull request into the production branch. An open one from the same branch counts as success."""
     branch = call.parameters["branch"]
     base = read_prerequisite(partial(refs.get_production_branch, access))
     text = escape_code_host_text(str(call.parameters.get("text") or attempt.reason))
     title, text = fit_title(escape_code_host_text(call.parameters["title"]), text, MAX_TITLE_LENGTH)
-    body = {"title": title, "head": branch, "base": base, "body": f"{text}\n\n{attempt.marker}"}
+    description = f"{text}\n\n{attempt.marker}"  # the marker identifies the step that opened it
+    body = {"title": title, "head": branch, "base": base, "body": description}
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/pulls", body=body)
     already_exists = response.status == 422 and "already exists" in extract_error_text(access, response).lower()
     existing_pull = read_prerequisite(partial(_find_by_branch, access, branch)) if already_exists else None
@@ -131,6 +137,7 @@ def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Atte
 
 
 def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the pull request is merged, closed, open or in the merge queue."""
     pull = _find_target_pull(access, call)
     if pull is None:
         message = f"No pull request found for {_describe_target(call)} yet. The step will check again when it runs."
@@ -143,6 +150,7 @@ def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: Attempt
         message = f"Pull request #{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, message, {"merged": "closed"})
 
+    # A later change to `identity`, such as a push to the pull request, counts as drift from the plan.
     identity = {"merged": "no", "head": refs.require_text(pull, "head", "sha", expected="a pull request")}
     message = f"Pull request #{number} ({title}) is open."
     readings = {}
@@ -151,7 +159,7 @@ def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: Attempt
         message = f"Pull request #{number} ({title}) is in the merge queue: {queue_status.state}."
     if queue_status.removal_reason:
         message = f"Pull request #{number} ({title}) was removed from the merge queue: {queue_status.removal_reason}."
-        readings = {REMOVED_FROM_QUEUE: queue_status.removal_reason}
+        readings = {REMOVED_FROM_QUEUE: queue_status.removal_reason}  # makes verification fail instead of waiting
     return Observation(ObservedState.OTHER, message, identity, readings)
 
 
@@ -209,7 +217,8 @@ def _handle_merge_failure(
         )
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after_seconds=2.0, retryable=True)
     if response.status == 405 and "merge queue" in error_text.lower():
-        return merge_queue.enqueue(access, attempt, pull)  # required by branch protection, which the rules omit
+        # Classic branch protection can require the queue too, but does not appear in the branch rules read earlier.
+        return merge_queue.enqueue(access, attempt, pull)
     if response.status == 405:
         message = f"GitHub could not merge pull request #{number}: “{error_text}”. Nothing was changed."
         return rejected_outcome(
@@ -225,7 +234,7 @@ def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> object:
         return _get_pull(access, _get_pull_number(call, "pull_request"))
     if branch := call.parameters.get("branch"):
         return _find_by_branch(access, branch, state="all")
-    return _find_revert(access, _get_pull_number(call, "reverts"), None)
+    return _find_revert(access, _get_pull_number(call, "reverts"), attempt=None)
 
 
 def _describe_target(call: ActionCall) -> str:
@@ -236,9 +245,9 @@ def _describe_target(call: ActionCall) -> str:
 
 
 def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> object:
-    """Return the latest pull request that reverts `number`, found by marker or reference, or None.
+    """Return the latest open or merged pull request that reverts pull request `number`, or None.
 
-    Pull requests that were closed without merging are ignored.
+    It is recognised by its description, which contains either the attempt's unique marker or "Reverts #<number>".
     """
     query = {"state": "all", "sort": "created", "direction": "desc"}
     repository = get_repository_path(access).removeprefix("/repos/")

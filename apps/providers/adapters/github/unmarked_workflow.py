@@ -63,6 +63,7 @@ DISPATCHES = DispatchCache()
 
 
 def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report the state of the workflow run that this step started. Only the worker that dispatched it knows the run."""
     dispatch = DISPATCHES.get(attempt.idempotency_key) if attempt else None
     if dispatch is None:
         list_dispatched_runs(access, call)  # fail early if the runs cannot be listed
@@ -92,16 +93,23 @@ def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: Atte
 
 
 def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[object] | None:
+    """Return the IDs of the workflow's existing runs, or None if GitHub refuses to list them.
+
+    Invalid credentials still raise AccessDeniedError.
+    """
     try:
         return frozenset(dig(run, "id") for run in list_dispatched_runs(access, call))
     except AccessDeniedError as error:
         if error.cause and error.cause.category is ErrorCategory.CREDENTIALS:
             raise
-        return None  # the dispatch response reports the error or the run ID
+        return None  # dispatch anyway: that request either fails with its own error or may return the run's ID
 
 
 def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> object:
-    """Return the dispatch's run. Raises ProviderError, also if several new runs make it ambiguous."""
+    """Return the workflow run that the dispatch started, or None if GitHub does not show it yet.
+
+    Without a run ID, look for the one run that did not exist before the dispatch. Raises ProviderError if that fails.
+    """
     if dispatch.run_id is not None:
         # A new run may return 404 at first.
         return get_json_or_none(access, f"/actions/runs/{dispatch.run_id}", subject=f"Workflow run {dispatch.run_id}")
