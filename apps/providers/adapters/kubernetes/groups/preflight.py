@@ -18,7 +18,7 @@ from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Finding, 
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
-    """Check each member, and whether they can go back together. Errors are returned as findings, not raised."""
+    """Check each workload, and whether they can be rolled back together. Errors are returned as findings."""
     try:
         members = group_members.fetch_members(access)
     except ProviderError as error:
@@ -36,12 +36,12 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 def _check_member(member: Member, *, is_selector: bool, is_primary: bool) -> list[Finding]:
     """Return a finding that identifies the member, followed by its warnings and errors."""
-    names = {"id": member.workload.uid}
-    if is_selector:  # a selector's members are known only from this check
+    names = {"id": member.workload.uid}  # stored, to recognise other connections to the same workload
+    if is_selector:  # with a label selector, the settings do not name the workloads
         names["workload"] = str(member)
 
     findings = _check_cron_job(member) if member.is_cron_job else preflight.run_checks(member.access)
-    if not is_primary:  # only the primary must have an earlier revision
+    if not is_primary:  # drop the finding about earlier revisions, which only the primary workload needs
         findings = [finding for finding in findings if finding.code != "deployments"]
     problems = [
         replace(finding, message=group_results.label(str(member), finding.message))

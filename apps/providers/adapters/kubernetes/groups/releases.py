@@ -33,7 +33,9 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
 
 
 def live(access: ConnectionConfig) -> LiveRelease:
-    """Return the live release. Mixed versions are an incomplete rollout, and stuck unless a member is progressing.
+    """Return the live release of a group of workloads, which is that of its first (primary) workload.
+
+    If others run a different version, report an unfinished rollout, which is stuck unless they are all progressing.
 
     Raises ProviderError.
     """
@@ -59,7 +61,10 @@ def live(access: ConnectionConfig) -> LiveRelease:
 def _report_mixed_versions(
     report: LiveRelease, primary: Member, desired: Revision, deviations: Sequence[Deviation]
 ) -> LiveRelease:
-    """Return the primary's report as an unfinished rollout, because other members do not run `desired`."""
+    """Change the primary workload's report to an unfinished rollout, because other workloads do not run `desired`.
+
+    In the report, `reference` is the live release, `moving_to` the one being rolled out, and `source` the evidence.
+    """
     details = "; ".join(deviation.description for deviation in deviations)
     source = f"mixed versions: {primary} is set to {primary.get_image(desired)}; {details}"
     if report.moving_to:  # the primary is rolling out itself
@@ -73,6 +78,7 @@ def _report_mixed_versions(
             report, reference=lagging.reference, moving_to=desired.reference, source=source, stuck_reason=stuck_reason
         )
 
+    # The other workloads match none of the primary's releases, so represent their state as a synthetic release.
     incomplete = _build_incomplete_release(primary, desired, deviations)
     return replace(
         report,
@@ -97,7 +103,7 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
 
 
 def _add_member_images(hosted: HostedDeployment, primary: Member, others: Sequence[Member]) -> HostedDeployment:
-    """Add the images of each member's revision for the release. CronJobs have no revisions, so theirs are left out."""
+    """Add the images that the group's other workloads ran in this release. CronJobs are skipped: they lack history."""
     release = _find_by_reference(primary, hosted.reference)
     if release is None:
         return hosted
@@ -116,9 +122,10 @@ def _add_member_images(hosted: HostedDeployment, primary: Member, others: Sequen
 
 
 def _find_deviation(primary: Member, release: Revision, digest: str, member: Member) -> Deviation | None:
-    """Return how a member deviates from the release, whose pods run `digest`, or None."""
+    """Return how a workload differs from the primary workload's `release`, whose image has `digest`, or None."""
     if not member.workload.replicas:
         return None
+    # A follower is released together with the primary, unlike a cache or a database that has its own versions.
     is_follower = group_matching.follows_primary(primary, member)
     if rollout_deviation := _find_rollout_deviation(primary, release, member, is_follower=is_follower):
         return rollout_deviation
@@ -134,7 +141,11 @@ def _find_deviation(primary: Member, release: Revision, digest: str, member: Mem
 def _find_rollout_deviation(
     primary: Member, release: Revision, member: Member, *, is_follower: bool
 ) -> Deviation | None:
-    """Detect a member that still serves another revision than its spec. A follower is released with the primary."""
+    """Detect a workload in the group whose pods still run a different revision from its spec.
+
+    `is_follower` means that it is released together with the primary workload. In that case, the result also names the
+    primary's release that those pods belong to, unless that is `release` itself.
+    """
     if member.is_cron_job:
         return None
     report = releases.live_revision(member.access, member.workload, member.history)
@@ -152,7 +163,7 @@ def _find_rollout_deviation(
 
 
 def _find_digest_deviation(member: Member, digest: str) -> Deviation | None:
-    """Detect a member that has the primary's image reference, but pulled it when the tag pointed elsewhere."""
+    """Detect a workload that has the expected image tag, but whose ready pods run another digest than `digest`."""
     if not digest or member.is_cron_job:
         return None
     running: set[str] = set()
@@ -166,9 +177,10 @@ def _find_digest_deviation(member: Member, digest: str) -> Deviation | None:
 
 
 def _is_left_behind_on_purpose(primary: Member, release: Revision, member: Member) -> bool:
-    """Return True for an older member that releases have skipped before, as when only changed images are deployed.
+    """Return True if it is normal for this workload to run an older version than the group's primary workload.
 
-    A workload that shares the primary's repository is built with it, so it never qualifies.
+    Some pipelines deploy only the images that changed, so this is assumed if it has skipped a release before. A
+    workload that shares the primary's image repository is always built with it, so it never qualifies.
     """
     own_release = group_matching.find_release(primary, member)
     if own_release is None:  # without a matching release, only a CronJob that is not newer qualifies
@@ -180,7 +192,10 @@ def _is_left_behind_on_purpose(primary: Member, release: Revision, member: Membe
 
 
 def _has_skipped_release(primary: Member, member: Member) -> bool:
-    """Return True if a version of the primary never reached the member, between the member's first and the latest."""
+    """Return True if the member has ever skipped a version that the primary workload ran.
+
+    Versions from before the member's first one do not count, and neither does the primary's latest.
+    """
     deployed_versions = set()
     for revision in (None, *member.history):  # None stands for the current spec
         if release := group_matching.find_release(primary, member, revision):
@@ -192,7 +207,10 @@ def _has_skipped_release(primary: Member, member: Member) -> bool:
 
 
 def _build_incomplete_release(primary: Member, release: Revision, deviations: Sequence[Deviation]) -> HostedDeployment:
-    """Build a synthetic release for a change that reached only non-primary members, so that it can be rolled back."""
+    """Build a synthetic release for a change that reached some workloads but not the primary one.
+
+    The primary has no revision for that state, so this gives the portal a release to roll back from.
+    """
     members = [deviation.member for deviation in deviations]
     identifiers = [release.get_immutable_id(primary.workload)]
     identifiers += [f"{member.workload.uid}:{member.fingerprint}" for member in members]
@@ -203,9 +221,9 @@ def _build_incomplete_release(primary: Member, release: Revision, deviations: Se
         reference=f"{release.reference}+{suffix[:8]}",
         created_at=None,
         ready=True,
-        served_production=None,
+        served_production=None,  # unknown
         message="; ".join(deviation.description for deviation in deviations),
-        is_candidate=False,
+        is_candidate=False,  # never a rollback target
         version=f"{version} ({member_names} only)",
         immutable_id=f"incomplete:{suffix}",
     )

@@ -42,7 +42,7 @@ def merge_verifications(verifications: Mapping[str, Verification]) -> Verificati
     for name, result in verifications.items():
         if result.status is worst_status:
             messages.append(label(name, result.message))
-        readings += [(mark, label(name, text)) for mark, text in result.readings]
+        readings += [(state, label(name, text)) for state, text in result.readings]
     return Verification(worst_status, " ".join(messages) or "No changes were needed.", tuple(readings))
 
 
@@ -66,13 +66,17 @@ def apply_each(operations: Mapping[str, Callable[[], Outcome]], completed: Seque
 
     if not accepted:
         return Outcome(OutcomeKind.SUCCEEDED, "No workload needed a change.")
+    # If any member needs another attempt, so does the group. Otherwise, any successful outcome can represent it.
     unfinished = next((outcome for outcome in accepted if outcome.kind is OutcomeKind.RETRY_LATER), None)
     message = " ".join(outcome.message for outcome in accepted)
     return replace(unfinished or accepted[0], message=message)
 
 
 def _capture_errors(operation: Callable[[], Outcome]) -> Outcome:
-    """Run an operation that follows a change. The default handling of its errors would report that nothing changed."""
+    """Run an operation and return any provider error as an outcome.
+
+    Use this once something has changed, because the default error handling would report that nothing did.
+    """
     try:
         return operation()
     except NotSentError as error:
@@ -98,10 +102,12 @@ def _build_failure(outcome: Outcome, changed: Sequence[str], failed: str, remain
     if not changed:
         return replace(outcome, message=f"{outcome.message} {status}")
 
-    # Reconciliation can only tell whether all of a call took effect. A retry observes each member instead.
+    # An ambiguous outcome would be resolved by checking whether the whole group changed, which cannot detect a
+    # partial change. Request a retry instead, because that checks each workload.
     kind = OutcomeKind.RETRY_LATER if is_unknown else outcome.kind
     message = f"{status} {outcome.message} A retry changes only the remaining workloads."
-    needs_operator = kind is OutcomeKind.REJECTED  # a failed run could not be retried, and would leave mixed versions
+    # Wait for an operator instead of failing the run, which could not be retried and would leave mixed versions.
+    needs_operator = kind is OutcomeKind.REJECTED
     return replace(
         outcome, kind=kind, message=message, cause=get_cause(outcome), partial=True, needs_operator=needs_operator
     )

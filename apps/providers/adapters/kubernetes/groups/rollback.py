@@ -33,7 +33,8 @@ from rollback_portal.sdk.outcomes import rejected_outcome
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
     """Report whether every member is set to its target.
 
-    The identity covers only deviations from the plan. A partial change is therefore not drift, and a retry finishes it.
+    The engine treats a change in the observation's identity as outside interference (drift). The identity therefore
+    holds only unplanned differences, so that a partly applied rollback can be retried.
     """
     plans = group_plan.get_member_plans(call)
     members = group_members.list_members(access)
@@ -77,7 +78,11 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that restores each member's previous template, even if their versions were mixed."""
+    """Return the call that restores each workload's previous pod template, or None if there is nothing to undo.
+
+    In each workload's plan, "undo" holds the parameters that restore it, "before" and "after" are template
+    fingerprints, and "changes" says whether to modify it.
+    """
     plans = group_plan.get_member_plans(call)
     if not any(plan["undo"] for plan in plans):
         return None
@@ -117,6 +122,7 @@ def _describe_drift(plans: Sequence[MemberPlan], members: Sequence[Member]) -> s
             changes.append(f"{member} is a new member")
         elif plan["uid"] != member.workload.uid:
             changes.append(f"{member} was recreated")
+        # "before" and "after" are the fingerprints of the original and target pod templates.
         elif member.fingerprint and member.fingerprint not in (plan["before"], plan["after"]):
             changes.append(f"{member} has another pod template, with {member.get_image()}")
     return f"The connection's workloads have changed since the plan was made: {'; '.join(changes)}." if changes else ""
@@ -134,7 +140,8 @@ def _observe_member(member: Member, plan: MemberPlan, call: ActionCall) -> Obser
 def _verify_member(member: Member, plan: MemberPlan, call: ActionCall, attempt: AttemptContext) -> Verification:
     """Verify a member against its planned target. Without a target, only check its pods, if it has any."""
     member_call = replace(call, parameters=plan["parameters"])
-    if plan["parameters"]:
+    has_target = bool(plan["parameters"])
+    if has_target:
         if member.is_cron_job:
             return cron_jobs.verify(member, member_call)
         return rollback.verify(member.access, member_call, attempt)

@@ -75,10 +75,10 @@ def parse_list(text: str, namespace: str) -> tuple[WorkloadRef, ...]:
 
 
 def list_accounts(provider_slug: str, url: str, spec: GroupSpec) -> tuple[Account, ...]:
-    """Return accounts that match those of any connection with a workload in common.
+    """Return the identities (accounts) by which the portal detects that two connections share a workload.
 
-    A selector's members are known only from the connection check, which adds them as `workload` names. Until then, it
-    matches every workload in its namespace, and none elsewhere.
+    A label selector's workloads are unknown until the connection check adds their names. Until then, its account has
+    no names, so it matches every account of the same kind: that is, every workload in its namespace.
     """
     namespace_kind = f"{provider_slug} {url} {spec.namespace}"
     if spec.selector:
@@ -86,7 +86,7 @@ def list_accounts(provider_slug: str, url: str, spec: GroupSpec) -> tuple[Accoun
     workload_accounts = [
         Account.from_names(provider_slug, url, account=f"{url} {spec.namespace} {ref}") for ref in spec.refs
     ]
-    # These share the kind of a selector's account, so that lists and selectors match each other.
+    # List each workload under the namespace's kind too, so that it can match a connection that uses a selector.
     namespace_accounts = [Account.from_names(namespace_kind, url, workload=str(ref)) for ref in spec.refs]
     return (*workload_accounts, *namespace_accounts)
 

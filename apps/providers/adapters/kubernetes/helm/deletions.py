@@ -34,7 +34,10 @@ def select_listed(cluster: ObjectReader, removed: Sequence[Resource], parameters
 
 
 def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> ResolvedParameters:
-    """Return the deletion lists, warnings and data losses for the plan. Raises ProviderError."""
+    """Plan the deletion of the objects that the target revision lacks, with warnings and data losses.
+
+    Also lists the objects that undoing the rollback may delete. Raises ProviderError.
+    """
     deletes, findings, losses = [], [], []
     for item in removed_objects(cluster, current, target):
         identifier = cluster.identifier(item)

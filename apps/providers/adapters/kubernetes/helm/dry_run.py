@@ -42,7 +42,7 @@ def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Re
     denied_verbs = [
         verb
         for verb in ("create", "patch")
-        if not client.is_allowed(access, cluster.release.namespace, verb, "", "secrets")
+        if not client.is_allowed(access, cluster.release.namespace, verb, group="", resource="secrets")
     ]
     if denied_verbs:
         result.forbidden.append(
@@ -53,12 +53,13 @@ def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Re
     for resource in applies:
         _dry_run_apply(result, cluster, resource, manager)
     for resource in deletes:
-        # Without a body: the API server ignores the query, including dryRun, of a DELETE that has one.
+        # Send no body: if a DELETE has one, the API server ignores `dryRun` in the query and really deletes the object.
         response = client.send_read(access, cluster.path_of(resource), DRY_RUN, method="DELETE")
         if response.status != 404:
             _record(result, cluster, resource, "delete", response, manager)
 
-    if result.forbidden and not denied_verbs:  # the message about Secrets has its own advice
+    # Add the general advice once, after the last message. The message about Secrets already has its own advice.
+    if result.forbidden and not denied_verbs:
         result.forbidden[-1] += f" {PERMISSION_ADVICE}"
     return result
 
@@ -110,7 +111,10 @@ def _has_helm_3_fields(cluster: ObjectReader, resource: Resource, manager: str) 
 
 
 def _list_co_owners(resource: Resource, manager: str) -> list[str]:
-    """Return the other field managers that share a value with Helm. A forced apply takes only the values it changes."""
+    """Return the other field managers that own any of the same fields as Helm's `manager`.
+
+    Even a forced apply takes sole ownership only of the fields whose values it changes.
+    """
     fields_by_manager: dict[str, set[field_ownership.FieldPath]] = {}
     for entry in field_ownership.list_entries(resource):
         owner = str(dig(entry, "manager"))

@@ -115,10 +115,10 @@ class ObjectReader:
 
     def path_of(self, resource: Resource) -> str:
         """Return the object's API path. Raises ProviderError if the cluster does not serve its kind."""
-        kind = self._resource(resource)
+        api_resource = self._resource(resource)  # from API discovery; its "name" is the plural, such as "pods"
         namespace = dig(resource, "metadata", "namespace") or self.release.namespace
-        namespace_path = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
-        return f"{_api_path(resource)}{namespace_path}/{dig(kind, 'name')}/{get_name(resource)}"
+        namespace_path = f"/namespaces/{namespace}" if dig(api_resource, "namespaced") else ""
+        return f"{_api_path(resource)}{namespace_path}/{dig(api_resource, 'name')}/{get_name(resource)}"
 
     def identifier(self, resource: Resource) -> str:
         """Return the unique name by which a plan lists an object, such as "Deployment.apps shop/web"."""
@@ -210,7 +210,7 @@ class ReleaseObjects(ObjectReader):
         return None if response.ok or response.status == 404 else self._build_failure(response, "delete", resource)
 
     def _take_ownership(self, resource: Resource, manager: str) -> Outcome | None:
-        """Give `manager` the fields that Helm 3 wrote. Return the failure, or None on success."""
+        """Convert Helm 3's field ownership to the form that server-side apply uses. Return the failure, or None."""
         path = self.path_of(resource)
         current_response = client.send_read(self.access, path)
         managed_fields = migrate_managed_fields(current_response.json(), manager) if current_response.ok else None
@@ -219,6 +219,7 @@ class ReleaseObjects(ObjectReader):
         resource_version = dig(current_response.json(), "metadata", "resourceVersion")
         operations: list[PatchOperation] = [
             {"op": "replace", "path": "/metadata/managedFields", "value": managed_fields},
+            # This makes the patch fail with a conflict if the object has changed since it was read.
             {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
         ]
         response = client.patch(self.access, self.attempt, path, operations)

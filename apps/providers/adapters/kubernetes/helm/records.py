@@ -185,7 +185,10 @@ def _get_pod_template(resource: manifests.Resource) -> object:
 
 
 def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mapping[str, object]) -> tuple[bool, ...]:
-    """Rank a workload as the release's main one. Criteria that are the same in every revision come first."""
+    """Return a sort key that is highest for the workload most likely to be the release's main application.
+
+    Criteria that do not vary between revisions come first, so that all revisions select the same workload.
+    """
     name = manifests.get_name(resource)
     chart_name = str(chart.get("name"))
     image = images.get_main_image(dig(resource, "spec", "template"), name)

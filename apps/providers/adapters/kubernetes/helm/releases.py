@@ -72,7 +72,11 @@ def _find_live_release(
     deployed: HelmRevision,
     workload: resources.Workload | None,
 ) -> LiveRelease:
-    """Determine the live revision by comparing Helm's records with the image that the main workload runs."""
+    """Determine the live revision by comparing Helm's records with the image that the main workload runs.
+
+    `deployed` is the revision that Helm marks as deployed. A later one that is pending or failed is reported as the
+    target of an unfinished rollout.
+    """
     latest = history[0]
     is_unfinished = latest.status == FAILED or latest.status.startswith("pending")
     has_unfinished_change = is_unfinished and latest.fingerprint != deployed.fingerprint
@@ -82,7 +86,7 @@ def _find_live_release(
     if stuck_release := _find_stuck_release(state, history, deployed, desired):
         return stuck_release
 
-    running_image = state.desired_image
+    running_image = state.desired_image  # the image in the workload's spec
     if running_image and running_image != deployed.image:  # the workload was changed outside Helm
         matching = _find_by_image(history, running_image)
         reference = get_stable_reference(matching, history) if matching else ""
@@ -126,7 +130,7 @@ def _find_by_image(candidates: Sequence[HelmRevision], image: str) -> HelmRevisi
 
 
 def pinned(access: ConnectionConfig) -> ProductionPin | None:
-    """Return a pin while a rollback keeps Flux or Argo CD suspended. Raises ProviderError."""
+    """Report that new releases are blocked if a rollback has suspended Flux or Argo CD. Raises ProviderError."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     current = find_deployed(history)
@@ -198,16 +202,17 @@ def get_running_image(workload: resources.Workload | None) -> str:
 def _build_hosted_deployment(
     ref: WorkloadRef, revision: HelmRevision, history: Sequence[HelmRevision], version_labels: dict[str, str]
 ) -> HostedDeployment:
+    """Describe a Helm revision as a deployment. Other revisions with the same manifest become its aliases."""
     same_content = [other for other in history if other.fingerprint == revision.fingerprint]
     has_always_failed = all(other.status == FAILED for other in same_content)
     return HostedDeployment(
         reference=str(revision.number),
         created_at=revision.deployed_at,
         ready=True,
-        served_production=None,
+        served_production=None,  # unknown
         commit=images.parse_commit(images.get_tag(revision.image)),
         message=revision.image or revision.chart,
-        is_candidate=False if has_always_failed else None,  # None means unknown
+        is_candidate=False if has_always_failed else None,  # whether it suits as a rollback target; None is unknown
         version=version_labels[str(revision.number)],
         aliases=tuple(str(other.number) for other in same_content if other is not revision),
         immutable_id=get_immutable_id(ref, revision, history),
@@ -218,7 +223,10 @@ def _build_hosted_deployment(
 
 
 def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -> tuple[ContainerImage, ...]:
-    """Return the revision's images. Its main image is pinned by digest if the deployed revision has the same one."""
+    """Return the images that a rollback to `revision` would pull.
+
+    If its main image has the same name and tag as the deployed one, it is pulled by digest to tell them apart.
+    """
     reused_image = revision.image if deployed and deployed.image == revision.image else ""
     return tuple(
         replace(image, pins_digest=True) if image.name == reused_image else image for image in revision.pulled_images
