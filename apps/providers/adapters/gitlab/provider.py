@@ -110,12 +110,15 @@ class GitLab(Provider):
     support = "https://about.gitlab.com/support/"
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Identify the project by path or numeric ID. The connection check supplies the other identifier."""
+        """Return the identity used to detect that two connections refer to the same GitLab project.
+
+        The setting holds either its path or its numeric ID. The connection check looks up the other one.
+        """
         config = normalise_config(access)
         url = normalise_url(config.base_url or self.default_base_url)
         project_name = config.settings["project"]
         identifiers = {"id": project_name} if project_name.isdigit() else {"project": project_name}
-        return (Account.from_names(f"{self.slug} {url}", url, **identifiers),)
+        return (Account.from_names(kind=f"{self.slug} {url}", address=url, **identifiers),)
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of ref names, merge request numbers and pipeline inputs."""
@@ -162,10 +165,10 @@ class GitLab(Provider):
             return Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Verify the effect, with the handler's own verifier if it has one. A failed pipeline is final."""
+        """Verify an action's effect, using its handler's verifier if it has one. A failed pipeline is final."""
         observation = self.observe(access, call, attempt)
         handler = ACTION_HANDLERS.get(call.action)
-        if observation.cause:
+        if observation.cause:  # a provider error prevented reading the state
             return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if handler and handler.verify:
             return handler.verify(access, call, attempt, observation)
@@ -207,9 +210,9 @@ class GitLab(Provider):
             return ""  # web URLs need the project path
         base_url = config.base_url or self.default_base_url
         project_url = f"{base_url}/{config.settings['project']}"
-        number = call.parameters.get("pull_request") or call.parameters.get("reverts")
-        if number or "pull_request" in call.action:
-            return project_url + merge_requests.get_page_path(number)
+        merge_request_number = call.parameters.get("pull_request") or call.parameters.get("reverts")
+        if merge_request_number or "pull_request" in call.action:
+            return project_url + merge_requests.get_page_path(merge_request_number)
         for keyword, page in PAGE_BY_ACTION_KEYWORD.items():
             if keyword in call.action:
                 return project_url + page

@@ -59,6 +59,7 @@ def resolve_sha(access: ConnectionConfig, source: str) -> str:
     if not re.fullmatch(r"[0-9a-f]{7,64}", source):
         raise AccessDeniedError(f"“{source}” is not a tag on GitLab or a valid commit SHA.")
     sha = require_text(get_commit(access, source), "id", expected="a commit")
+    # A different SHA means that GitLab resolved a ref whose name only looks like a SHA.
     if not sha.startswith(source):
         raise AccessDeniedError(f"Tag or commit {source} not found in the GitLab project.")
     return sha
@@ -95,4 +96,5 @@ def have_same_files(access: ConnectionConfig, sha: str, other_sha: str) -> bool:
     if sha == other_sha:
         return True
     comparison = compare(access, sha, other_sha, straight=True)
-    return not (dig(comparison, "diffs") or dig(comparison, "compare_timeout"))
+    is_diff_incomplete = dig(comparison, "compare_timeout")
+    return not dig(comparison, "diffs") and not is_diff_incomplete

@@ -39,7 +39,10 @@ def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[
 
 
 def _build_file_actions(access: ConnectionConfig, diff: object, commit: str) -> list[dict[str, object]]:
-    """Return the commit actions (delete, create or update, chmod) that restore one file to its state at `commit`."""
+    """Return the commit actions (delete, create or update, chmod) that restore one file to its state at `commit`.
+
+    `diff` goes from the branch head to `commit`, so its "old" side is the current file and its "new" side the goal.
+    """
     old_path = require_text(diff, "old_path", expected="a changed file")
     new_path = require_text(diff, "new_path", expected="a changed file")
     old_mode = dig(diff, "a_mode")
@@ -54,7 +57,8 @@ def _build_file_actions(access: ConnectionConfig, diff: object, commit: str) -> 
     is_new = is_renamed or dig(diff, "new_file")
     content = get_file_content(access, new_path, commit)
     if is_new and content.startswith(LFS_POINTER_PREFIX):
-        # GitLab would store the pointer itself as the file's content (Lfs::FileTransformer). It leaves updates alone.
+        # When creating a file, but not when updating one, GitLab's Lfs::FileTransformer would store the LFS pointer
+        # itself as the content.
         reason = f"{sanitise_text(new_path)} is stored in Git LFS, and the portal cannot recreate it through the API."
         raise _build_restore_error(reason, commit)
     actions: list[dict[str, object]] = []

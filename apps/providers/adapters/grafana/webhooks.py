@@ -34,15 +34,15 @@ class GrafanaHook(TimestampHeaderScheme):
     max_json_nodes = MAX_JSON_NODES
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Return True if the delivery is authentic. A timestamp, if present, must be signed and recent.
+        """Return True if the delivery has a valid HMAC signature or, without one, a valid bearer token.
 
-        A body that starts with `<digits>:` is rejected: it would be a replay with the signed timestamp moved into the
-        body.
+        With a timestamp header, the signature covers `<timestamp>:<body>`, and the timestamp must be recent.
         """
         if not headers.get(self.header):
             return BEARER_HOOK.accepts(headers, body, secret, now)
         if headers.get(self.stamp_header):
             return super().accepts(headers, body, secret, now)
+        # An attacker could replay an expired delivery by moving its signed `<timestamp>:` prefix into the body.
         if re.match(rb"\s*[0-9]+:", body):
             return False
         return self.signs(headers.get(self.header, ""), body, secret)

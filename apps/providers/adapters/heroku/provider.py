@@ -75,23 +75,24 @@ class Heroku(HostingProvider[App]):
     lasting_effects = ("Add-ons, their data and the number of dynos stay as they are.",)
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return the default accounts plus the app, identified by ID or by name, whichever the setting holds.
+        """Return the identities used to detect that two connections refer to the same Heroku app.
 
-        An ID may match any name until one of the connections is checked.
+        The `app` setting holds an ID or a name. An app known only by ID is assumed to match any app known only by name,
+        until a connection check supplies the missing identifier.
         """
         app = access.settings.get("app", "")
         names = {"id": app.replace("-", "")} if APP_ID_RE.fullmatch(app) else {"name": app}
-        return (*super().accounts(access), Account.from_names(f"{self.slug} app", "", **names))
+        return (*super().accounts(access), Account.from_names(kind=f"{self.slug} app", **names))
 
     def list_projects(self, access: ConnectionConfig) -> list[DiscoveredResource]:
         """List the token's apps by name."""
         apps = fetch_range(access, "/apps", "The apps", f"name ..; max={MAX_DISCOVERED_RESOURCES}").items
         return [
             DiscoveredResource(
-                sanitise_text(app["name"]),
-                {"app": app["name"]},
-                sanitise_url(app.get("web_url")).rstrip("/"),
-                sanitise_text(dig(app, "team", "name")),
+                name=sanitise_text(app["name"]),
+                settings={"app": app["name"]},
+                url=sanitise_url(app.get("web_url")).rstrip("/"),
+                qualifier=sanitise_text(dig(app, "team", "name")),
             )
             for app in apps
         ]
@@ -123,11 +124,14 @@ class Heroku(HostingProvider[App]):
         return [Finding("ok", message, "scopes"), *warnings]
 
     def switch(self, access: ConnectionConfig, state: HostState[App], goal: Goal, changes: ChangeSender) -> None:
-        """Create the release, unless it exists: each request makes another one and restarts the dynos."""
+        """Create a new Heroku release from the one in `goal`, unless that has already been requested.
+
+        The request is not idempotent: each one creates another release and restarts the dynos.
+        """
         if goal.is_requested(state):
             return
         target = state.resource.releases[goal.reference]
-        if is_code_only(access):
+        if is_code_only(access):  # reuse the target's build, but keep the current config vars
             body = get_artifact(target) | {"description": CODE_ONLY_DESCRIPTION.format(version=target["version"])}
         else:
             body = {"release": goal.reference}

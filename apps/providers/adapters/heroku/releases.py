@@ -48,7 +48,10 @@ def is_code_only(access: ConnectionConfig) -> bool:
 
 
 def get_artifact(release: Json) -> dict[str, str]:
-    """Return the slug or image that a release runs, as the fields that create a release. Empty if Heroku has none."""
+    """Return a release's build as `{"slug": id}` or `{"oci_image": id}`, the form that the create-release API takes.
+
+    Returns {} unless the release has a slug or exactly one image.
+    """
     if slug_id := dig(release, "slug", "id"):
         return {"slug": slug_id}
     artifacts = release.get("artifacts") or ()
@@ -61,9 +64,11 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
     path = get_app_path(access)
     releases, response = fetch_range(access, f"{path}/releases", "The releases", RELEASE_RANGE)
     all_dynos = fetch_range(access, f"{path}/dynos", "The dynos", DYNO_RANGE).items
+    # Ignore one-off and interactive (attached) dynos.
     dynos = [dyno for dyno in all_dynos if dyno["type"] not in ONE_OFF_DYNO_TYPES and not dyno.get("attach_url")]
     app = _build_app(releases, response.headers)
 
+    # A rollback creates a copy of a release. A "reference" is the original's ID, which all its copies share.
     references = _resolve_references(releases, is_code_only(access))
     current_id = app.current["id"] if app.current else ""
     current_version = app.current["version"] if app.current else 0
@@ -101,7 +106,10 @@ def _build_app(releases: Sequence[Json], headers: Mapping[str, str]) -> App:
 
 
 def _collect_failures(releases: Sequence[Json], references: Mapping[str, str]) -> dict[str, str]:
-    """Return a failure message for each reference whose latest release failed. `releases` is ordered newest first."""
+    """Return a failure message for each release whose latest attempt failed.
+
+    `references` maps each release ID to its original's ID, since a rollback creates a copy. `releases` is newest first.
+    """
     latest_statuses = {references[release["id"]]: release["status"] for release in reversed(releases)}
     return {
         reference: FAILURE_BY_STATUS[status]
@@ -115,9 +123,10 @@ def _has_crashed_dyno(dynos: Sequence[Json], release_id: str) -> bool:
 
 
 def _resolve_references(releases: Sequence[Json], code_only: bool) -> dict[str, str]:
-    """Map each release ID to its canonical reference: the original's ID for a rollback's copy, otherwise its own.
+    """Map each release ID to the ID of its original, or to itself if it is not a copy made by a rollback.
 
-    A code-only copy has other config vars than its original, so it is an alias only where rollbacks ignore them.
+    A code-only rollback copies the build but not the config vars. Its release counts as a copy only if `code_only`
+    is set, meaning that this connection's rollbacks ignore config vars.
     """
     by_version = {release["version"]: release for release in releases}
     references: dict[str, str] = {}
@@ -139,9 +148,10 @@ def _is_settled(dyno: Json, current_id: str) -> bool:
 
 
 def _calculate_shares(dynos: Sequence[Json], references: Mapping[str, str], current_id: str) -> dict[str, float]:
-    """Return each release's share of the web dynos, or of all dynos if the app has no web process.
+    """Return the percentage of web dynos that run each release, or of all dynos if the app has no web process.
 
-    A sleeping dyno wakes up on the current release. Crashed dynos count, so that a broken release is still identified.
+    `references` maps rollback copies to their original release. An idle dyno counts for the current release, on which
+    it will wake up. Crashed dynos count too, so that a broken release is still reported as serving.
     """
     traffic_dynos = [dyno for dyno in dynos if dyno["type"] == "web"] or dynos
     release_ids = [
@@ -165,9 +175,13 @@ def _describe_problem(dynos: Sequence[Json]) -> str:
 def _build_releases(
     access: ConnectionConfig, releases: Sequence[Json], references: Mapping[str, str]
 ) -> tuple[HostedDeployment, ...]:
-    """Build one deployment per canonical release. The IDs and versions of its copies become its aliases."""
+    """Convert Heroku releases to deployments, merging each release created by a rollback into its original.
+
+    `references` maps each release ID to its original's ID. The copies' IDs and versions become aliases.
+    """
     aliases: dict[str, list[str]] = {}
-    commit_by_artifact: dict[tuple[str, ...], str] = {}  # a config change runs the commit of an earlier deploy
+    # Only a deploy's description names its commit. Other releases, such as config changes, reuse that deploy's build.
+    commit_by_artifact: dict[tuple[str, ...], str] = {}
     for release in releases:
         reference = references[release["id"]]
         aliases.setdefault(reference, []).extend([release["id"], f"v{release['version']}"])
@@ -181,6 +195,7 @@ def _build_releases(
         if release["id"] not in aliases:  # a copy of another release
             continue
         artifact = get_artifact(release)
+        # A code-only rollback needs just the build. A full rollback needs Heroku to allow it.
         is_candidate = bool(artifact) if is_code_only(access) else release.get("eligible_for_rollback")
         deployment = HostedDeployment(
             reference=release["id"],

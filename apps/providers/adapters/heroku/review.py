@@ -17,12 +17,12 @@ MAX_LISTED_NAMES = 30
 
 
 def review_switch(access: ConnectionConfig, state: HostState[App], goal: Goal) -> ResolvedParameters:
-    """Return the risks and warnings of a switch, or why it is impossible."""
+    """Return the risks and warnings of rolling back to the release in `goal`, or the reason why it is impossible."""
     app = state.resource
     code_only = is_code_only(access)
     if error := get_scope_error(app):
         return ResolvedParameters(refusals=(error,))
-    if goal.is_requested(state):
+    if goal.is_requested(state):  # Heroku was already asked to run it, so nothing would be sent
         return ResolvedParameters()
 
     target = app.releases[goal.reference]
@@ -68,7 +68,10 @@ def list_app_warnings(access: ConnectionConfig, app: App) -> Iterator[str]:
 
 
 def _fetch_slug(access: ConnectionConfig, release: Json) -> Json | None:
-    """Return a release's slug, or None if it is unknown. A promoted slug may belong to an app that the token lacks."""
+    """Return a release's slug (Heroku's build artifact), or None if it has none or the token cannot read it.
+
+    A slug that was promoted through a pipeline may belong to an app that the token has no access to.
+    """
     if not (slug_id := get_artifact(release).get("slug")):
         return None
     try:
@@ -78,8 +81,9 @@ def _fetch_slug(access: ConnectionConfig, release: Json) -> Json | None:
 
 
 def _list_release_warnings(goal: Goal, target: Json, current: Json, slug: Json | None) -> Iterator[str]:
+    """Warn that the target's release phase command runs again, and that add-on changes are not rolled back."""
     consequence = "runs again, against the current database. If it fails, this step fails."
-    if slug is None:
+    if slug is None:  # without the build's details, it is unknown whether it has a release phase
         yield f"If {goal.label} has a release phase, it {consequence}"
     elif "release" in slug["process_types"]:
         yield f"The release phase of {goal.label} {consequence}"

@@ -78,9 +78,9 @@ def describe_failures(response: Response, condition: Mapping[str, object]) -> st
 
 
 def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str, object]:
-    """Return the response's values for the declared criteria only. A change in them counts as drift.
+    """Return the parts of the response that the condition tests: its status, a substring match and JSON fields.
 
-    Raises ProviderError if JSON is expected and the body is not JSON or lacks a declared member.
+    These are compared later to detect drift. Raises ProviderError if an expected JSON body or field is missing.
     """
     facts: dict[str, object] = {}
     if get_expected_statuses(condition) or response.status in NOT_FOUND_STATUSES:
@@ -88,7 +88,7 @@ def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str,
     if condition.get("contains"):
         facts["contains"] = _body_contains(response, condition["contains"])
     if condition.get("json") is not None and response.status not in NOT_FOUND_STATUSES:
-        facts.update(_extract_leaves(response.json(), condition["json"], ""))
+        facts.update(_extract_leaves(response.json(), expected=condition["json"], path=""))
     return facts
 
 
@@ -105,7 +105,10 @@ def json_contains(actual: object, expected: object) -> bool:
 
 
 def _extract_leaves(actual: object, expected: object, path: str) -> dict[str, object]:
-    """Return the values at the paths named in `expected`. Raises ProviderError if a path is missing."""
+    """Return the values of `actual` at each leaf of `expected`, keyed by a path such as "/db/status".
+
+    Raises ProviderError for a missing field, unless it is expected to be null.
+    """
     if not isinstance(expected, Mapping):
         return {path or "/": _compact_value(actual)}
     if not isinstance(actual, Mapping):

@@ -22,9 +22,10 @@ def validate_declaration(condition: object) -> str:
 
 
 def read_state(access: ConnectionConfig, condition: Mapping[str, Any]) -> Observation:
-    """Return whether the state matches the condition. Raises ProviderError if it cannot be determined.
+    """GET `condition["path"]` and report whether the response meets the condition.
 
-    A 404 or 410 is a valid state. Other undeclared error statuses, or a body without the declared members, are not.
+    A 404 or 410 is a valid answer. Raises ProviderError for any other error status that the condition does not list,
+    or if the body lacks a JSON field that the condition names.
     """
     response = API.read(access, condition["path"])
     expected_statuses = conditions.get_expected_statuses(condition)
@@ -39,6 +40,11 @@ def read_state(access: ConnectionConfig, condition: Mapping[str, Any]) -> Observ
         for name, value in conditions.extract_facts(response, condition).items()
     }
     if conditions.is_met(response, condition):
-        return Observation(ObservedState.DESIRED, f"{condition['path']} matches the expected state.", facts, facts)
-    failures = redact(conditions.describe_failures(response, condition), secrets)
-    return Observation(ObservedState.OTHER, f"{condition['path']} {failures}.", facts, facts)
+        summary = f"{condition['path']} matches the expected state."
+        state = ObservedState.DESIRED
+    else:
+        failures = redact(conditions.describe_failures(response, condition), secrets)
+        summary = f"{condition['path']} {failures}."
+        state = ObservedState.OTHER
+    # The same values are compared to detect drift (`identity`) and shown to the user (`readings`).
+    return Observation(state, summary, identity=facts, readings=facts)

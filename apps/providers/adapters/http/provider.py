@@ -133,14 +133,20 @@ class HttpRequest(Provider):
     )
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
-        """Return an account covering everything under the base URL, since a request can change any of it."""
+        """Return the identities used to detect that another connection affects the same system.
+
+        This connection can change anything under its base URL, so it gets a wildcard identity for that URL.
+        """
         urls = [normalise_url(access.base_url)]
         if access.runner:  # also match Kubernetes connections, which qualify in-cluster URLs with the runner's ID
             urls.append(qualify_cluster_url(access.base_url, access.runner.runner_id))
-        return tuple(Account.from_names(WILDCARD_KIND, url) for url in dict.fromkeys(urls))
+        return tuple(Account.from_names(kind=WILDCARD_KIND, address=url) for url in dict.fromkeys(urls))
 
     def list_runner_token_urls(self, access: ConnectionConfig) -> tuple[str, ...]:
-        """Return the base URL, unless the connection has its own Authorization header."""
+        """Return the URLs at which a self-hosted runner may authenticate with its own token.
+
+        There are none if the connection supplies an Authorization header.
+        """
         headers = get_secret_headers(access)
         has_authorization = any(name.lower() == "authorization" and value for name, value in headers.items())
         return () if has_authorization else (access.base_url,)
@@ -185,7 +191,10 @@ class HttpRequest(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Read the declared state for `set`. The effect of the other actions is reported as unreadable."""
+        """Read the current state for the `set` action, whose `observed` parameter says where to look.
+
+        The other actions declare no way to check their effect, so their state is reported as unreadable.
+        """
         if call.action == SET_ACTION.name:
             return observed_state.read_state(access, call.parameters["observed"])
         return Observation(
@@ -211,7 +220,7 @@ class HttpRequest(Provider):
         return classify_error_response(response, f"process {method} {path}", API.extract_error_text(access, response))
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Verify the declared state for `set`. For the other actions, the successful response is the only evidence."""
+        """Verify the `set` action by reading the state back. Other actions cannot be observed, so they always pass."""
         if call.action == SET_ACTION.name:
             return super().verify(access, call, attempt)
         message = (

@@ -44,7 +44,10 @@ class Block:
 
 
 def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -> object:
-    """Render Markdown in the format of this Jira edition, with `marker` as the last line if given."""
+    """Convert Markdown to Atlassian Document Format for Jira Cloud, or to wiki markup for other editions.
+
+    `marker` is an identifier appended as the last line, so that the content can be found again later.
+    """
     blocks = list(parse_blocks(markdown))
     if marker:
         marker_line = (Span(f"Rollback Portal {marker}", VERBATIM),)

@@ -37,7 +37,7 @@ class IssueType:
         return f"{sanitise_text(dig(self.fields[field_id], 'name'))} ({field_id})"
 
     def list_missing_fields(self, values: Mapping[str, object]) -> list[str]:
-        """Return the labels of required fields that have neither a default nor an entry in `values`."""
+        """Return the labels of required fields with no default and no entry in `values`, ignoring STANDARD_FIELDS."""
         return [
             self.get_label(field_id)
             for field_id, field in self.fields.items()
@@ -110,7 +110,7 @@ def map_priority(issue_type: IssueType, level: str) -> dict[str, str] | None:
         if str(dig(priority, "name")).casefold() in PRIORITY_ALIASES[level]:
             return {"id": str(dig(priority, "id"))}
 
-    # Scale the level's rank to the length of the project's priority list.
+    # No name matches, so pick the priority at the same relative position in the project's list.
     rank = list(PRIORITY_ALIASES).index(level)
     last_rank = len(PRIORITY_ALIASES) - 1
     last_index = len(priorities) - 1
