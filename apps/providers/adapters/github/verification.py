@@ -26,7 +26,7 @@ def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, obje
 
 def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Check the workflow's latest run for this exact commit; an older commit's success does not count."""
-    workflow = quote_path_segment(parameters["workflow"], "a workflow file name or ID", 100)
+    workflow = quote_path_segment(parameters["workflow"], "a workflow file name or ID", max_length=100)
     branch = str(parameters.get("branch") or refs.get_production_branch(access))
     sha = _resolve_sha(access, branch, parameters.get("commit"))
     query = {"branch": branch, "head_sha": sha}
@@ -48,9 +48,9 @@ def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, object
 
 
 def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
-    """Check both the combined status and the check runs, because Actions report only check runs.
+    """Check that a commit's CI has passed. Fails if nothing has been reported yet.
 
-    A commit without statuses stays “pending” forever. With no check runs either, the check fails.
+    GitHub has two mechanisms, commit statuses and check runs. Both are read, because Actions report only the latter.
     """
     branch = str(parameters.get("branch") or refs.get_production_branch(access))
     sha = _resolve_sha(access, branch, parameters.get("commit"))
@@ -61,6 +61,7 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     path = f"/commits/{sha}/check-runs"
     runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list"))
 
+    # Each reading is a pair of "done" (passed) or "failed", and a line of text.
     readings = [_build_reading(dig(status, "context"), dig(status, "state")) for status in statuses]
     for run in runs:
         conclusion = dig(run, "conclusion") or dig(run, "status")
@@ -68,8 +69,8 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     if not readings:
         return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
 
-    failures = [text for mark, text in readings if mark != "done"]
-    # Also check the combined state, because GitHub lists at most 100 statuses.
+    failures = [text for result, text in readings if result != "done"]
+    # GitHub lists at most 100 statuses, so check their combined state too. Without any, it stays "pending" forever.
     passing_states = ("success",) if statuses else ("success", "pending")
     combined_state = dig(combined, "state")
     if not failures and combined_state not in passing_states:

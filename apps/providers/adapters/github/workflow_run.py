@@ -34,12 +34,12 @@ PASSING_CONCLUSIONS = ("success", "neutral", "skipped")
 
 
 def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report the state of the run that has the attempt's marker. The desired state is success."""
+    """Report the state of the workflow run whose name has the attempt's marker (a unique ID). The goal is success."""
     _require_marker_support(access, call)
     run = _find_run_by_marker(access, call, attempt.marker) if attempt else None
     if run is None:
         return Observation(
-            ObservedState.OTHER, f"This step has not started {describe_workflow(call)}.", {"run": "absent"}
+            ObservedState.OTHER, f"This step has not started {describe_workflow(call)}.", identity={"run": "absent"}
         )
     return build_run_observation(call, run)
 
@@ -52,13 +52,15 @@ def build_run_observation(call: ActionCall, run: object) -> Observation:
     if status != "completed":
         approval_note = " It is waiting for environment approval on GitHub." if status == "waiting" else ""
         message = f"The run of {describe_workflow(call)} has not finished ({status.replace('_', ' ')}).{approval_note}"
-        return Observation(ObservedState.OTHER, message, {"run": "started"}, readings, in_progress=True)
+        return Observation(
+            ObservedState.OTHER, message, identity={"run": "started"}, readings=readings, in_progress=True
+        )
     observed_state = ObservedState.DESIRED if conclusion == "success" else ObservedState.OTHER
     return Observation(
         observed_state,
         f"The run of {describe_workflow(call)} finished: {conclusion}.",
-        {"run": conclusion},
-        {**readings, "conclusion": conclusion},
+        identity={"run": conclusion},
+        readings={**readings, "conclusion": conclusion},
     )
 
 
@@ -76,7 +78,8 @@ def send_dispatch(
     """
     ref = str(call.parameters.get("ref") or read_prerequisite(partial(refs.get_production_branch, access)))
     body: dict[str, object] = {"ref": ref, "inputs": inputs}
-    if not access.base_url.rstrip("/").endswith("/v3"):  # Enterprise Server rejects this field
+    is_enterprise_server = access.base_url.rstrip("/").endswith("/v3")
+    if not is_enterprise_server:  # GitHub Enterprise Server rejects this field
         body["return_run_details"] = True
     path = f"{get_repository_path(access)}{get_workflow_path(call)}/dispatches"
     response = API.mutate(access, attempt, "POST", path, body=body)
@@ -118,7 +121,10 @@ def describe_workflow(call: ActionCall) -> str:
 
 
 def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
-    """Raise AccessDeniedError unless the workflow's `run-name` includes the marker input."""
+    """Raise AccessDeniedError unless the workflow's `run-name` includes the marker input.
+
+    The marker is a unique ID passed as an input. The portal finds the run that it started by that ID in the run's name.
+    """
     path = _get_workflow_file(access, call)
     ref = call.parameters.get("ref") or refs.get_production_branch(access)
     body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"File {path} on {ref}")
@@ -138,7 +144,7 @@ def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
 
 def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
     """Return the repository path of the workflow file."""
-    name_or_id = quote_path_segment(call.parameters["workflow"], "a workflow file name or ID", 100)
+    name_or_id = quote_path_segment(call.parameters["workflow"], "a workflow file name or ID", max_length=100)
     if not name_or_id.isdigit():
         return f".github/workflows/{name_or_id}"
     body = get_json(access, get_workflow_path(call), subject=f"Workflow {name_or_id}")

@@ -33,7 +33,7 @@ MAX_DIRECTORIES_SEARCHED = 10
 
 
 def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report whether the branch is at the commit or at an identical child of it. Any other move is drift."""
+    """Report whether the branch has been reset: its head is the commit, or a child of it with identical files."""
     branch = refs.get_target_branch(access, call)
     commit = refs.resolve_sha(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
@@ -138,10 +138,10 @@ def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
         commit = refs.resolve_sha(access, call.parameters["commit"])
     except AccessDeniedError as error:
         return DestructivePreview(loses="", safety_copy="", refusals=(str(error),))
-    lost_commits = dig(refs.compare(access, commit, head_sha), "commits")
+    lost_commits = dig(refs.compare(access, base=commit, tip=head_sha), "commits")  # oldest first
     first_date = dig(lost_commits, 0, "committed_date")
     refusals = list_blockers(access, branch)
-    if not _find_regular_file(access, commit):
+    if not _find_regular_file(access, commit):  # the reset is a commit that rewrites one file unchanged
         refusals.append(_describe_missing_file(commit))
     return DestructivePreview(
         loses=_describe_loss(branch, commit, head_sha, len(lost_commits)),
@@ -172,6 +172,7 @@ def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
 
 
 def _describe_loss(branch: str, commit: str, head_sha: str, count: int) -> str:
+    """Tell approvers what is lost by resetting `branch` to `commit`, which discards `count` commits."""
     if not count:
         return f"No commits: {commit[:7]} already includes every commit on {branch}."
     count_text = "1 commit" if count == 1 else f"{count} commits"

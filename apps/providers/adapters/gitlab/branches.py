@@ -17,7 +17,7 @@ from rollback_portal.sdk.shared.code_host_branches import BranchActions, Restore
 
 
 def create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: str, sha: str, source: str) -> Outcome:
-    """Create a branch. An existing branch is left untouched, wherever it points."""
+    """Create a branch at `sha`, which messages refer to as `source`. An existing branch is left untouched."""
     response = send_write(access, attempt, "POST", "/repository/branches", {"branch": branch, "ref": sha})
     if response.status == 400 and "already exists" in extract_error_text(access, response).lower():
         head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
@@ -32,8 +32,9 @@ def create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: str
 
 
 def _create_restore_branch(access: ConnectionConfig, attempt: AttemptContext, restore: RestoreBranch) -> Outcome:
-    """In one request, branch off the production head and commit the earlier commit's files."""
-    branch, commit = restore.name, restore.commit
+    """Create a branch off the production head, with one commit that restores the files of an earlier commit."""
+    branch = restore.name
+    commit = restore.commit
     actions = read_prerequisite(partial(revert_actions.build_actions, access, restore.base_sha, commit))
     if not actions:
         message = f"{restore.base} already matches the contents of {commit[:7]}, so there is nothing to restore."

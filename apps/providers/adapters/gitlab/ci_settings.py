@@ -34,7 +34,8 @@ def get_variables_blocker(project_data: object) -> str:
 def get_rollback_blocker(project_data: object) -> str:
     """Return the reason why the job of an earlier deployment cannot be retried, or "" if none is known."""
     prevents_outdated_jobs = dig(project_data, "ci_forward_deployment_enabled")
-    if not prevents_outdated_jobs or dig(project_data, "ci_forward_deployment_rollback_allowed") is not False:
+    forbids_rollback_retries = dig(project_data, "ci_forward_deployment_rollback_allowed") is False  # None if unknown
+    if not (prevents_outdated_jobs and forbids_rollback_retries):
         return ""
     return (
         "The project prevents outdated deployment jobs, so GitLab will reject an environment rollback. Select “Allow "

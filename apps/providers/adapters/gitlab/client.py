@@ -107,6 +107,7 @@ class ProjectMovedError(AccessDeniedError):
 
 def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
     """Return the exception for a failed read of `subject`."""
+    # GitLab redirects a renamed or transferred project to its numeric ID.
     redirect = re.search(r"/projects/(\d+)(?=[/?]|\Z)", response.headers.get("location", ""))
     if redirect and response.status in (301, 302, 307, 308):
         project_id = redirect[1]

@@ -43,7 +43,7 @@ def _fetch_range(access: ConnectionConfig, base: str, head: str) -> CommitRange:
     """Return the commits in `head` but not in `base`. GitLab lists all of them, even if it truncates the diff."""
     comparison = get_json_or_none(access, "/repository/compare", {"from": base, "to": head}, "The commit comparison")
     if comparison is None:
-        _require_commits(access, base, head)
+        _require_commits(access, base, head)  # raises a more specific error if either commit is unknown
         raise ProviderError("GitLab could not compare the commits. They may have no common ancestor.")
     if not isinstance(dig(comparison, "commits"), list):
         raise ProviderError("Unexpected response from GitLab: expected a comparison.")

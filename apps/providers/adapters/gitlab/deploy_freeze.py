@@ -60,7 +60,7 @@ def _observe_freeze(access: ConnectionConfig, *, want_frozen: bool) -> Observati
     state_label = "frozen" if is_frozen else "not frozen"
     message = f"Project deployments are {state_label} by the portal."
     observed_state = ObservedState.DESIRED if is_frozen == want_frozen else ObservedState.OTHER
-    return Observation(observed_state, message, {"freeze": "frozen" if is_frozen else "free"})
+    return Observation(observed_state, message, identity={"freeze": "frozen" if is_frozen else "free"})
 
 
 def _freeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -84,7 +84,7 @@ def _unfreeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: A
         response = send_write(access, attempt, "DELETE", f"/freeze_periods/{dig(period, 'id')}")
         if response.status in (204, 404):  # deleted, or already gone
             continue
-        if response.ok:
+        if response.ok:  # any other 2xx is not how GitLab confirms a deletion
             return outcomes.build_unconfirmed(response, "confirmation that the freeze was lifted")
         failure = outcomes.build_failure(access, response, "lift the deployment freeze")
         if deleted_count > 0:

@@ -80,11 +80,11 @@ def _iter_deployments(access: ConnectionConfig, query: Query) -> Iterator[Deploy
 def get_latest_deployment(access: ConnectionConfig, environment: str, commit: str = "") -> Deployment:
     """Return the latest deployment to an environment, optionally of one commit. Raises ProviderError.
 
-    A deployment that waits for a manual job or an approval is returned only if there is no other.
+    A "blocked" deployment, which waits for a manual job or an approval, is returned only if there is no other.
     """
     latest_blocked = None
     for deployment in iter_recent(access, environment):
-        if not deployment.sha.startswith(commit):
+        if not deployment.sha.startswith(commit):  # an empty `commit` matches every deployment
             continue
         if deployment.status == "blocked":
             latest_blocked = latest_blocked or deployment
@@ -110,7 +110,7 @@ def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     status = deployment.status
     observed_state = ObservedState.DESIRED if status == STATUS_BY_STATE[parameters["state"]] else ObservedState.OTHER
     message = f"Deployment of {deployment.sha[:7]} to {parameters['environment']} has status “{status}”."
-    return Observation(observed_state, message, {"deployment": deployment.id, "state": status})
+    return Observation(observed_state, message, identity={"deployment": deployment.id, "state": status})
 
 
 def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

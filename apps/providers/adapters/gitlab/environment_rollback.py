@@ -64,17 +64,17 @@ def resolve_rollback_target(access: ConnectionConfig, call: ActionCall) -> Resol
     if call.parameters.get("commit"):
         return ResolvedParameters(notes=notes)
     message = f"{state.environment} will be rolled back from {state.current.sha[:7]} to {state.target_sha[:7]}."
-    return ResolvedParameters({"commit": state.target_sha}, [("ok", message), *notes])
+    return ResolvedParameters(parameters={"commit": state.target_sha}, notes=[("ok", message), *notes])
 
 
 def _read_state(access: ConnectionConfig, call: ActionCall) -> RollbackState:
     """Read the environment's deployments. The target is the call's commit, or else the previously deployed one."""
     environment = call.parameters["environment"]
-    successful = list(iter_successful(access, environment))
+    successful = list(iter_successful(access, environment))  # latest first
     if not successful:
         raise AccessDeniedError(f"No successful deployment to {environment} found on GitLab.")
     current = successful[0]
-    recent = list(iter_recent(access, environment))
+    recent = list(iter_recent(access, environment))  # in any status
 
     earlier_shas = [deployment.sha for deployment in successful if deployment.sha != current.sha]
     if commit := call.parameters.get("commit"):
@@ -84,6 +84,7 @@ def _read_state(access: ConnectionConfig, call: ActionCall) -> RollbackState:
     else:
         raise AccessDeniedError(f"No earlier successful deployment to {environment} found on GitLab. Specify a commit.")
 
+    # A deployment of another commit that is running now could overwrite the rollback.
     newer_running = [
         deployment for deployment in recent if deployment.status == "running" and deployment.id > current.id
     ]
@@ -97,6 +98,7 @@ def _find_latest_retry(sha: str, successful: list[Deployment], recent: list[Depl
     original = next((deployment for deployment in successful if deployment.sha == sha and deployment.job_id), None)
     if original is None:
         return None
+    # Retries of a job share its `job_key`: the pipeline ID and the job name.
     return next((deployment for deployment in recent if deployment.job_key == original.job_key), original)
 
 
@@ -107,19 +109,20 @@ def _get_blocker(access: ConnectionConfig, state: RollbackState) -> str:
             f"No GitLab job found that deployed {state.target_sha[:7]} to {state.environment}. Choose a previously "
             "deployed commit, or run a pipeline."
         )
+    # GitLab restricts retrying a job only if another commit has been deployed since, which makes the job "outdated".
     return ci_settings.get_rollback_blocker(get_project(access)) if state.is_outdated else ""
 
 
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report what the environment runs. Only a retry of the target's job counts as the rollback in progress."""
+    """Report whether the environment runs the target commit, or is being rolled back to it."""
     state = _read_state(access, call)
-    retry = state.latest_retry
+    retry = state.latest_retry  # the latest run of the CI job that deployed the target
     target = state.target_sha[:7]
     if retry and retry.status in IN_PROGRESS_STATUSES:
         approval_note = " The deployment is waiting for approval in GitLab." if retry.status == "blocked" else ""
         message = f"{target} is being deployed to {state.environment}.{approval_note}"
-        # Do not reword "under way": stored baselines are compared with this value to detect drift.
-        return Observation(ObservedState.OTHER, message, {"deployed": "under way"}, in_progress=True)
+        # Do not reword "under way": `identity` is compared with stored observations to detect outside changes.
+        return Observation(ObservedState.OTHER, message, identity={"deployed": "under way"}, in_progress=True)
 
     message = f"{state.environment} is running {state.current.sha[:7]}."
     readings = {}
@@ -130,13 +133,13 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
         message += f" A deployment of {state.competing.sha[:7]} is in progress."
     is_desired = state.current.sha == state.target_sha and not state.competing
     observed_state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
-    return Observation(observed_state, message, {"deployed": state.current.sha}, readings)
+    return Observation(observed_state, message, identity={"deployed": state.current.sha}, readings=readings)
 
 
 def _verify(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Verify the rollback. A deployment that failed after the baseline is a permanent failure."""
+    """Verify the rollback. It has failed if there is a failed deployment other than the one seen before this step."""
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary)
     baseline = attempt.baseline_readings or {}
@@ -147,18 +150,18 @@ def _verify(
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Retry the latest run of the job that deployed the target commit, unless it has not finished."""
+    """Roll back by re-running the CI job that deployed the target commit, unless that job is already running."""
     state = read_prerequisite(partial(_read_state, access, call))
-    retry = state.latest_retry
+    latest_run = state.latest_retry
     blocker = read_prerequisite(partial(_get_blocker, access, state))
-    if retry is None or blocker:  # a missing job always comes with a blocker message
+    if latest_run is None or blocker:  # if there is no such job, `blocker` says so
         return rejected_outcome(f"{blocker} Nothing was changed.", needs_operator=True)
     subject = f"{state.target_sha[:7]} to {state.environment}"
-    if retry.status in IN_PROGRESS_STATUSES:
+    if latest_run.status in IN_PROGRESS_STATUSES:
         message = f"GitLab is already re-running the job that deployed {subject}."
-        return outcomes.build_already_applied(message, {"job": retry.job_id}, retry.job_url)
+        return outcomes.build_already_applied(message, evidence={"job": latest_run.job_id}, url=latest_run.job_url)
 
-    response = send_write(access, attempt, "POST", f"/jobs/{retry.job_id}/retry")
+    response = send_write(access, attempt, "POST", f"/jobs/{latest_run.job_id}/retry")
     if not response.ok:
         return _build_retry_failure(access, response, subject)
     job_id = dig(response.json(), "id")

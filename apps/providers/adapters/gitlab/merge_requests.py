@@ -56,9 +56,9 @@ def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened"
 
 
 def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> object:
-    """Return the latest merge request that reverts `number`, matched by marker or reference, or None.
+    """Return the latest open or merged merge request that reverts merge request `number`, or None.
 
-    Merge requests that were closed without merging are ignored.
+    Its description has either the attempt's unique marker, or a phrase such as "Reverts group/project!12".
     """
     reference_pattern = re.compile(rf"\breverts?\s+(?:merge request\s+)?(?:[\w./-]+)?!{number}\b", re.IGNORECASE)
     query = {"state": "all", "order_by": "created_at", "sort": "desc"}
@@ -90,6 +90,7 @@ def get_merged_sha(access: ConnectionConfig, merge_request: object) -> str:
 
 
 def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether a merge request that reverts the given one exists. It need not be merged yet."""
     number = int(call.parameters["pull_request"])
     original = get_merge_request(access, number)
     if dig(original, "state") != "merged":
@@ -101,7 +102,10 @@ def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: Attempt
         return Observation(ObservedState.OTHER, summary, identity)
     summary = f"Merge request !{dig(revert, 'iid')} ({dig(revert, 'state')}) reverts !{number}."
     return Observation(
-        ObservedState.DESIRED, summary, {**identity, "reverted": "yes"}, {"page": str(dig(revert, "web_url"))}
+        ObservedState.DESIRED,
+        summary,
+        identity={**identity, "reverted": "yes"},
+        readings={"page": str(dig(revert, "web_url"))},
     )
 
 
@@ -120,7 +124,7 @@ def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     reference = dig(original, "references", "full") or f"!{number}"
     description = f"Reverts {reference}\n\n{escape_code_host_text(attempt.reason)}"
     operation = f"open a merge request that reverts !{number}"
-    return continue_after_change(
+    return continue_after_change(  # a failure from here on is reported as a partial change
         f"Branch {branch} contains the revert commit.",
         lambda: _create_merge_request(
             access, attempt, branch, target_branch, escape_code_host_text(title), description, operation
@@ -131,7 +135,10 @@ def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 def _prepare_revert_branch(
     access: ConnectionConfig, attempt: AttemptContext, branch: str, target_branch: str, sha: str, number: int
 ) -> Outcome:
-    """Create the branch and the revert commit, reusing whatever an earlier attempt created."""
+    """Create `branch` with a commit that reverts `sha`, the commit that merged merge request `number`.
+
+    A branch or commit left by an earlier attempt is reused.
+    """
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
         base_sha = read_prerequisite(partial(refs.get_head_sha, access, target_branch))
@@ -143,13 +150,14 @@ def _prepare_revert_branch(
         if _is_revert_commit(head_commit, sha, number):
             return outcomes.build_already_applied(f"Branch {branch} already contains the revert commit.")
 
+    # The branch now exists, so a failure is reported as a partial change.
     outcome = continue_after_change(
         f"Branch {branch} was created.", lambda: _commit_revert(access, attempt, branch, sha)
     )
     if outcome.status != REVERT_CONFLICT_STATUS or outcome.cause is None:
         return outcome
 
-    # The revert conflicts, so the branch is of no use. The note is empty unless deleting it fails.
+    # The revert conflicts, so delete the branch. If that fails, the note says so and the change remains partial.
     cleanup_note = _delete_branch(access, attempt, branch)
     error_text = outcome.cause.provider_message
     message = (
@@ -189,9 +197,11 @@ def _observe_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     branch = call.parameters["branch"]
     merge_request = find_for_branch(access, branch)
     if merge_request is None:
-        return Observation(ObservedState.OTHER, f"No open merge request for {branch}.", {"merge_request": "none"})
+        return Observation(
+            ObservedState.OTHER, f"No open merge request for {branch}.", identity={"merge_request": "none"}
+        )
     summary = f"Found merge request !{dig(merge_request, 'iid')} ({dig(merge_request, 'state')}) for {branch}."
-    return Observation(ObservedState.DESIRED, summary, {"merge_request": dig(merge_request, "iid")})
+    return Observation(ObservedState.DESIRED, summary, identity={"merge_request": dig(merge_request, "iid")})
 
 
 def _apply_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -216,7 +226,7 @@ def _create_merge_request(
     """Open a merge request. If one is already open for the branch (HTTP 409), report that one as success."""
     title, description = fit_title(title, description, MAX_TITLE_LENGTH)
     body = {"source_branch": branch, "target_branch": target_branch, "title": title}
-    body["description"] = f"{description}\n\n<!-- {attempt.marker} -->"
+    body["description"] = f"{description}\n\n<!-- {attempt.marker} -->"  # a hidden ID, to find it again later
     response = send_write(access, attempt, "POST", "/merge_requests", body)
     existing = read_prerequisite(partial(find_for_branch, access, branch)) if response.status == 409 else None
     if existing:

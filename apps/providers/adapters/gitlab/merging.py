@@ -31,7 +31,11 @@ MERGE_FAILURE_KEY = "why it is not merged"
 
 
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report whether the merge request is merged. A merge error or failed pipeline is recorded in the readings."""
+    """Report whether the merge request is merged.
+
+    `identity` has the facts that are compared to detect outside changes. A merge error or a failed pipeline goes into
+    `readings`, which makes verification fail.
+    """
     merge_request = _find_merge_request(access, call)
     if merge_request is None:
         summary = f"No merge request found for {_describe_target(call)} yet. The step will check again when it runs."
@@ -40,10 +44,12 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     state = dig(merge_request, "state")
     title = sanitise_text(dig(merge_request, "title"))
     if state == "merged":
-        return Observation(ObservedState.DESIRED, f"Merge request !{number} ({title}) is merged.", {"merged": "yes"})
+        return Observation(
+            ObservedState.DESIRED, f"Merge request !{number} ({title}) is merged.", identity={"merged": "yes"}
+        )
     if state == "closed":
         summary = f"Merge request !{number} ({title}) was closed without merging."
-        return Observation(ObservedState.OTHER, summary, {"merged": "closed"})
+        return Observation(ObservedState.OTHER, summary, identity={"merged": "closed"})
 
     identity = {"merged": "no", "head": refs.require_text(merge_request, "sha", expected="a merge request")}
     if merge_error := sanitise_text(dig(merge_request, "merge_error")):
@@ -51,7 +57,7 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
             ObservedState.OTHER,
             f"GitLab could not merge !{number}: “{merge_error}”.",
             identity,
-            {MERGE_FAILURE_KEY: merge_error},
+            readings={MERGE_FAILURE_KEY: merge_error},
         )
     if dig(merge_request, "merge_when_pipeline_succeeds"):
         summary = f"Merge request !{number} ({title}) will be merged when its checks pass."
@@ -62,7 +68,10 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
             f"Merge request !{number} ({title}) is open, and its pipeline finished with status “{pipeline_status}”."
         )
         return Observation(
-            ObservedState.OTHER, summary, identity, {MERGE_FAILURE_KEY: f"its pipeline ended with: {pipeline_status}"}
+            ObservedState.OTHER,
+            summary,
+            identity,
+            readings={MERGE_FAILURE_KEY: f"its pipeline ended with: {pipeline_status}"},
         )
     return Observation(ObservedState.OTHER, f"Merge request !{number} ({title}) is open.", identity)
 
@@ -81,7 +90,7 @@ def _verify(
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Merge exactly the head commit that was read. If its pipeline is still running, enable auto-merge."""
+    """Merge the merge request, or enable auto-merge if its pipeline is still running."""
     merge_request = read_prerequisite(partial(_find_merge_request, access, call))
     if merge_request is None:
         return rejected_outcome(
@@ -89,14 +98,14 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         )
     number = int(dig(merge_request, "iid"))
     details = read_prerequisite(partial(merge_requests.get_merge_request, access, number))  # lists omit the pipeline
-    body: dict[str, object] = {"sha": dig(details, "sha")}
+    body: dict[str, object] = {"sha": dig(details, "sha")}  # GitLab refuses the merge if the head has since moved
     if method := call.parameters.get("method"):
         body["squash"] = method == "squash"
     project = read_prerequisite(partial(get_project, access))
     if dig(project, "merge_trains_enabled"):
         return _add_to_merge_train(access, attempt, details, body)
     if dig(details, "head_pipeline", "status") in RUNNING_STATUSES:
-        body |= {"auto_merge": True, "merge_when_pipeline_succeeds": True}  # renamed in GitLab 17.11
+        body |= {"auto_merge": True, "merge_when_pipeline_succeeds": True}  # its names since and before GitLab 17.11
 
     response = send_write(access, attempt, "PUT", f"/merge_requests/{number}/merge", body)
     if not response.ok:
@@ -117,7 +126,7 @@ def _add_to_merge_train(
     """Add the merge request to the merge train, immediately or when its own pipeline passes."""
     number = dig(merge_request, "iid")
     if dig(merge_request, "head_pipeline", "status") in RUNNING_STATUSES:
-        body |= {"auto_merge": True, "when_pipeline_succeeds": True}  # renamed in GitLab 17.11
+        body |= {"auto_merge": True, "when_pipeline_succeeds": True}  # its names since and before GitLab 17.11
     response = send_write(access, attempt, "POST", f"/merge_trains/merge_requests/{number}", body)
     if response.status not in (201, 202):
         return _build_merge_failure(access, response, merge_request)
@@ -141,7 +150,7 @@ def _build_merge_failure(access: ConnectionConfig, response: Response, merge_req
             retry_after_seconds=3.0,
             retryable=True,
         )
-    if response.status in (400, 405, 406, 409, 422):
+    if response.status in (400, 405, 406, 409, 422):  # GitLab's ways of saying that it is not mergeable
         status_note = f" Merge status: {merge_status.replace('_', ' ')}." if merge_status else ""
         message = f"GitLab could not merge !{number}: “{error_text}”.{status_note} Nothing was changed."
         return rejected_outcome(
@@ -158,7 +167,7 @@ def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> object:
     if branch := params.get("branch"):
         merge_request = merge_requests.find_for_branch(access, branch, state="all")
     else:
-        merge_request = merge_requests.find_revert(access, int(params["reverts"]), None)
+        merge_request = merge_requests.find_revert(access, int(params["reverts"]), attempt=None)
     if merge_request is None:
         return None
     # Fetch it by number, because list entries omit the pipeline.

@@ -46,14 +46,16 @@ def check_variables_allowed(access: ConnectionConfig, call: ActionCall) -> Resol
 
 
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report the status of the pipeline with the attempt's marker. The desired state is success."""
+    """Report the status of the pipeline tagged with the attempt's marker (a unique ID). The goal is success."""
     ref = _get_ref(access, call)
-    if attempt is None:
+    if attempt is None:  # there is no pipeline to look for yet, so only validate the ref
         refs.get_commit(access, ref)  # raises if the ref does not exist
     pipeline = _find_by_marker(access, call, ref, attempt.marker) if attempt else None
     if pipeline is None:
         return Observation(
-            ObservedState.OTHER, f"This step has not started the {_describe_pipeline(call)}.", {"run": "absent"}
+            ObservedState.OTHER,
+            f"This step has not started the {_describe_pipeline(call)}.",
+            identity={"run": "absent"},
         )
 
     status = require_text(pipeline, "status", expected="a pipeline")
@@ -62,18 +64,20 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     if status not in FINISHED_STATUSES:
         manual_note = " It is waiting for a manual job to be started in GitLab." if status == "manual" else ""
         summary = f"The {_describe_pipeline(call)} has not finished ({status.replace('_', ' ')}).{manual_note}"
-        return Observation(ObservedState.OTHER, summary, {"run": "started"}, readings, in_progress=True)
+        return Observation(
+            ObservedState.OTHER, summary, identity={"run": "started"}, readings=readings, in_progress=True
+        )
     state = ObservedState.DESIRED if status == "success" else ObservedState.OTHER
     return Observation(
         state,
         f"The {_describe_pipeline(call)} finished: {status}.",
-        {"run": status},
-        {**readings, "conclusion": status},
+        identity={"run": status},
+        readings={**readings, "conclusion": status},
     )
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Start a pipeline, passing the workflow name, the inputs and the attempt's marker as variables."""
+    """Start a pipeline. Its variables are the workflow name, the inputs, and a unique marker to find it by later."""
     ref = read_prerequisite(partial(_get_ref, access, call))
     user_inputs = call.parameters.get("inputs") or {}
     inputs = {WORKFLOW_VARIABLE: call.parameters["workflow"], **user_inputs}
@@ -82,7 +86,7 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     response = send_write(access, attempt, "POST", "/pipeline", {"ref": ref, "variables": variables})
 
     error_text = extract_error_text(access, response) if response.status in (400, 403) else ""
-    if "variables" in error_text.lower():
+    if "variables" in error_text.lower():  # the project restricts who may set them
         message = f"The token's user is not allowed to set pipeline variables: “{error_text}”. Nothing was changed."
         return rejected_outcome(
             f"{message} Lower the minimum role for pipeline variables in Settings → CI/CD → Variables.",

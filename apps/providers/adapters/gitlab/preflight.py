@@ -36,13 +36,13 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     project_data = response.json()
     name = require_text(project_data, "path_with_namespace", expected="a project")
     identifiers = {"id": str(dig(project_data, "id") or ""), "project": name}
-    findings = [Finding("ok", f"Authenticated. Found project {name}.", "project", identifiers)]
+    findings = [Finding("ok", f"Authenticated. Found project {name}.", code="project", names=identifiers)]
     configured_project = access.settings.get("project", "")
     if not configured_project.isdigit() and configured_project.lower() != name.lower():
         message = (
             f"The project is now named {sanitise_text(name)}. Steps still work, but update the name in the connection."
         )
-        findings.append(Finding("warning", message, "project"))
+        findings.append(Finding("warning", message, code="project"))
     findings += [
         *_check_token(access),
         *_check_permissions(project_data),
@@ -67,7 +67,7 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
         message = (
             f"The token is missing the “api” scope (current scopes: {scope_list}). Create a new token with that scope."
         )
-        findings.append(Finding("error", message, "scopes", may_write=False))
+        findings.append(Finding("error", message, code="scopes", may_write=False))
     try:
         expires_on = date.fromisoformat(str(dig(body, "expires_at")))
     except ValueError:
@@ -78,7 +78,7 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
 
 def _check_permissions(project_data: object) -> list[Finding]:
     if dig(project_data, "archived"):
-        return [Finding("error", "The project is archived and read-only.", "rights", may_write=False)]
+        return [Finding("error", "The project is archived and read-only.", code="rights", may_write=False)]
     access_level = ci_settings.get_access_level(project_data)
     if access_level is None:
         return []  # an instance administrator has no project role
@@ -86,14 +86,14 @@ def _check_permissions(project_data: object) -> list[Finding]:
         message = (
             "The token's user has read-only access to this project. Assign the Maintainer role, or at least Developer."
         )
-        return [Finding("error", message, "rights", may_write=False)]
+        return [Finding("error", message, code="rights", may_write=False)]
     if access_level < ci_settings.MAINTAINER_LEVEL:
         message = (
             "The token's user has the Developer role, which cannot freeze deployments, push to protected branches or "
             "read the CI/CD settings that can block a step."
         )
-        return [Finding("warning", message, "rights")]
-    return [Finding("ok", "The token's user has the Maintainer role.", "rights", may_write=True)]
+        return [Finding("warning", message, code="rights")]
+    return [Finding("ok", "The token's user has the Maintainer role.", code="rights", may_write=True)]
 
 
 def _check_features(access: ConnectionConfig) -> list[Finding]:
@@ -102,7 +102,7 @@ def _check_features(access: ConnectionConfig) -> list[Finding]:
         try:
             get_json_or_none(access, path, {"per_page": 1}, f"The list of {feature}")
         except ProviderError as error:
-            findings.append(Finding("warning", f"{error} Steps that use {feature} will not work.", "rights"))
+            findings.append(Finding("warning", f"{error} Steps that use {feature} will not work.", code="rights"))
     return findings
 
 
@@ -110,15 +110,13 @@ def _check_branch(access: ConnectionConfig) -> list[Finding]:
     try:
         branch = refs.get_production_branch(access)
         if not refs.get_head_sha(access, branch):
-            return [Finding("error", f"Branch {branch} not found in the project.", "branch")]
-        findings = [Finding("ok", f"Found branch {branch}.", "branch")]
-        blockers = branch_reset.list_blockers(access, branch)
-        return [
-            *findings,
-            *(Finding("warning", f"{blocker} “reset_branch” will not work.", "branch") for blocker in blockers),
-        ]
+            return [Finding("error", f"Branch {branch} not found in the project.", code="branch")]
+        findings = [Finding("ok", f"Found branch {branch}.", code="branch")]
+        for blocker in branch_reset.list_blockers(access, branch):
+            findings.append(Finding("warning", f"{blocker} “reset_branch” will not work.", code="branch"))
+        return findings
     except ProviderError as error:
-        return [Finding("warning", str(error), "branch")]
+        return [Finding("warning", str(error), code="branch")]
 
 
 def _check_merge_rules(project_data: object) -> list[Finding]:
@@ -126,17 +124,17 @@ def _check_merge_rules(project_data: object) -> list[Finding]:
     findings = []
     if dig(project_data, "merge_trains_enabled"):
         message = "The project uses merge trains. “merge_pull_request” waits for the train's checks to pass."
-        findings.append(Finding("warning", message, "merging"))
+        findings.append(Finding("warning", message, code="merging"))
     elif dig(project_data, "only_allow_merge_if_pipeline_succeeds"):
         message = "Merge requests require a successful pipeline. “merge_pull_request” waits for the pipeline to pass."
-        findings.append(Finding("warning", message, "merging"))
+        findings.append(Finding("warning", message, code="merging"))
     required_approvals = dig(project_data, "approvals_before_merge")
     if isinstance(required_approvals, int) and required_approvals:
         message = (
             f"Merge requests require {required_approvals} approvals on GitLab before “merge_pull_request” can "
             "merge them."
         )
-        findings.append(Finding("warning", message, "approvals"))
+        findings.append(Finding("warning", message, code="approvals"))
     return findings
 
 
@@ -158,22 +156,22 @@ def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Findin
         file = get_json_or_none(access, api_path, {"ref": refs.get_production_branch(access)}, f"File {config_path}")
         ci_config = base64.b64decode(str(dig(file, "content") or ""))
     except (ProviderError, binascii.Error) as error:
-        return [Finding("warning", f"Could not determine whether deployments can be frozen: {error}", "freeze")]
+        return [Finding("warning", f"Could not determine whether deployments can be frozen: {error}", code="freeze")]
 
     findings = []
     if portal_periods:
-        findings.append(Finding("warning", "Deployments are currently frozen by the portal.", "freeze"))
+        findings.append(Finding("warning", "Deployments are currently frozen by the portal.", code="freeze"))
     other_periods = [period for period in periods if period not in portal_periods]
     for period in other_periods:
         start = sanitise_text(dig(period, "freeze_start"))
         end = sanitise_text(dig(period, "freeze_end"))
         zone = sanitise_text(dig(period, "cron_timezone"))
         description = f"The project has a freeze period from {start} to {end} ({zone})"
-        findings.append(Finding("warning", f"{description}, which can also block rollback deployments.", "freeze"))
+        findings.append(Finding("warning", f"{description}, which can also block rollback deployments.", code="freeze"))
     if ci_config and FREEZE_VARIABLE.encode() not in ci_config:
         message = (
             f"{config_path} does not reference {FREEZE_VARIABLE}. “freeze” has no effect unless an included "
             "file checks that variable."
         )
-        findings.append(Finding("warning", message, "freeze"))
+        findings.append(Finding("warning", message, code="freeze"))
     return findings
