@@ -150,7 +150,7 @@ def _set_initial_status(access: ConnectionConfig, attempt: AttemptContext, key: 
 
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report whether one of the issue's latest comments contains the attempt's marker."""
+    """Report whether the comment was posted, by looking for the attempt's unique marker in the latest comments."""
     key = parse_issue_key(call.parameters["issue"])
     query: Query = {"orderBy": "-created", "maxResults": 50}
     page = get_json(access, f"/issue/{key}/comment", query, f"The comments on {key}")

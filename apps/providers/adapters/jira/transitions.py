@@ -129,6 +129,7 @@ def transition_issue(
         )
 
     filled_transitions = [_fill_required_fields(candidate) for candidate in transitions]
+    # Several transitions can lead to the status. Prefer the one with the fewest required fields left unfilled.
     transition = min(filled_transitions, key=lambda candidate: len(candidate.missing_fields))
     if transition.missing_fields:
         missing = ", ".join(transition.missing_fields)
@@ -143,7 +144,7 @@ def transition_issue(
     response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
     if response.status == 204:
         return build_success(access, response, f"Moved {key} to “{status_name}” in Jira.", key)
-    if response.ok:
+    if response.ok:  # only 204 confirms the transition, so the result is unknown
         return build_unconfirmed(response, f"the status “{status_name}”")
     return build_failure(access, response, f"move {key} to “{status_name}”")
 
@@ -168,7 +169,10 @@ def _fill_required_fields(transition: object) -> FilledTransition:
 
 
 def _choose_resolution(resolutions: Sequence[object], status: object) -> object:
-    """Return a resolution that agrees with the status on whether the work was done, or None."""
+    """Return a Jira resolution that suits the status, or None.
+
+    An abandoned status (the work was not done) needs an abandoned resolution; any other needs one that is not.
+    """
     if not is_abandoned(status):
         return next((resolution for resolution in resolutions if not is_abandoned(resolution)), None)
     by_name = {normalise_name(resolution): resolution for resolution in resolutions}

@@ -53,7 +53,7 @@ def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
 def _build_route(access: ConnectionConfig) -> Route:
     """Return the connection's CA certificate, egress policy and client certificate.
 
-    The in-cluster API server is allowed only when the pod's own service account is used (see `resolve_config`).
+    The egress policy allows the in-cluster API server only if the portal uses its own pod's service account.
     """
     certificate = str(access.credentials.get("certificate") or "")
     try:
@@ -67,7 +67,7 @@ def _build_route(access: ConnectionConfig) -> Route:
     if uses_pod_token and cluster_endpoint and access.base_url == _build_url(cluster_endpoint):
         policy = EgressPolicy(endpoints=(cluster_endpoint,))
 
-    # The API server prefers a certificate to a token, but a token that was added later is meant to replace it.
+    # Omit the client certificate if there is a token: the API server would prefer the certificate and ignore the token.
     has_token = access.credentials.get("token") or cloud_credentials.is_in_use(access)
     client_certificate = "" if has_token else access.credentials.get("client_certificate")
     return Route(ca_certificate, policy, client_certificate=str(client_certificate or ""))

@@ -90,6 +90,7 @@ def parse(text: str) -> CloudCredentials:
     access_key = document.pop("AccessKey", None)  # the AWS CLI nests its output under this key
     if isinstance(access_key, dict):
         document |= access_key
+    # Pasted cloud CLI output has its own key names, and metadata that is not part of the credentials.
     values = {
         CLI_ALIASES.get(key, key): value
         for key, value in document.items()

@@ -12,7 +12,11 @@ ROLLBACK_TITLE = "Roll back the Kubernetes workload[ {workload}]"
 
 
 def _declare_kubectl(verb: str, title: str, arguments: str = "") -> tuple[CommandLine, ...]:
-    """Return a kubectl command for each way to name workloads: `kind/name`, `kind name` and a label selector."""
+    """Return patterns that recognise a kubectl command in a playbook's manual steps.
+
+    There is one for each way to name workloads: `kind/name`, `kind name` and a label selector. In a template, `a|b`
+    lists alternatives, `[...]` is optional and a trailing `...` repeats.
+    """
     command = f"kubectl|oc|k {verb}"  # `oc` is OpenShift's client, and `k` a common alias
     options = f"{arguments} {NAMESPACE}".strip()
     # `only` and `unless` restrict argument values with glob patterns, separated by "|".
@@ -21,14 +25,14 @@ def _declare_kubectl(verb: str, title: str, arguments: str = "") -> tuple[Comman
         title,
         only={"workload": "*/*|[<$[{]*"},  # kind/name, or a placeholder such as <name> or $NAME
         unless={"workload": "helm/*|rollout/*|*[=,;]*", "--local": "*"},  # not Helm, Argo, a selector or a list
-        switches="--record",
+        switches="--record",  # accepted and ignored
     )
     by_name = replace(
         by_reference,
         template=f"{command} {{kind}} {{name}}... {options}",
         values={"workload": "{kind}/{name}"},
         only={"kind": "deploy*|sts|statefulset*|ds|daemonset*"},
-        instructions="",
+        instructions="",  # only recognised, never printed as a manual fallback
     )
     by_selector = replace(
         by_name, template=f"{command} [{{kind}}] [--selector|-l {{workload}}] {options}", values={}, unless={}

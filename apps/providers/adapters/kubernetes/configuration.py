@@ -134,7 +134,8 @@ def _restore_content(
     access: ConnectionConfig, attempt: AttemptContext, current: ConfigObject, source: RestoreSource
 ) -> Outcome:
     """Replace the object's content with the source's, unless the object has changed since it was read."""
-    _uid, _, resource_version = current.version.partition("/")
+    _uid, _, resource_version = current.version.partition("/")  # "<uid>/<resourceVersion>"
+    # Sending the resourceVersion that was read makes the API server reject the patch if it is out of date.
     operations = [PatchOperation(op="replace", path="/metadata/resourceVersion", value=resource_version)]
     for section, values in source.content.items():
         operations.append(PatchOperation(op="add", path=f"/{section}", value=values))
@@ -172,7 +173,12 @@ def _read_object(access: ConnectionConfig, reference: object) -> ConfigObject:
 
 
 def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigObject) -> RestoreSource:
-    """Return the source to restore from. Raises ProviderError if there is none or it changed after approval."""
+    """Return the content to restore a ConfigMap or Secret from.
+
+    The `copy` parameter names another object, or is LAST_APPLIED for the last `kubectl apply`. Without it, undo any
+    edits made since that apply, or else use the latest backup. Raises ProviderError if there is no source, or if it
+    changed after approval.
+    """
     copy_name = str(call.parameters.get("copy") or "")
     approved_version = call.parameters.get("version")
     last_applied = _get_last_applied(current)
@@ -198,7 +204,10 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigO
 
 
 def _get_last_applied(current: ConfigObject) -> RestoreSource | None:
-    """Return the last `kubectl apply` content. Never for a Secret, whose hash would end up in the plan."""
+    """Return the content of the last `kubectl apply`, or None if it is not recorded.
+
+    Always None for a Secret, because the version is a hash of the content and is stored in the rollback plan.
+    """
     annotation = dig(current.body, "metadata", "annotations", field_ownership.LAST_APPLIED_ANNOTATION)
     if not annotation or current.collection_path.endswith("secrets"):
         return None

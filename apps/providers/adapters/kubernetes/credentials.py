@@ -131,6 +131,7 @@ def check_credentials(access: ConnectionConfig, now: datetime) -> list[Finding]:
     if pem := access.credentials.get("client_certificate"):
         certificate = x509.load_pem_x509_certificate(pem.encode())
         findings.append(_check_expiry("client certificate", certificate.not_valid_after_utc, now))
+        # Kubernetes reads a certificate's organisation names as the user's groups.
         groups = {name.value for name in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
         if "system:masters" in groups or "kubeadm:cluster-admins" in groups:
             message = "The client certificate has full access to the cluster. Prefer the service account in role.yaml."

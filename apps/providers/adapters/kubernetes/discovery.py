@@ -21,27 +21,27 @@ NETWORKING_API, CORE_API = "/apis/networking.k8s.io/v1", "/api/v1"
 def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """List the Helm releases and workloads of the cluster, or of the token's namespace. Raises ProviderError.
 
-    The namespace in `access.settings` comes first, and a Helm release or a group comes before its workloads.
+    A group is a set of workloads that are rolled back together. The most likely choices come first.
     """
-    user_workloads = []
+    kinds_and_workloads = []
     for kind in WORKLOAD_KINDS:
         for workload in _list_workloads(access, kind):
             if _get_namespace(workload) not in SYSTEM_NAMESPACES:
-                user_workloads.append((kind, workload))
-    workloads = [workload for _, workload in user_workloads]
+                kinds_and_workloads.append((kind, workload))
+    workloads = [workload for _, workload in kinds_and_workloads]
 
     namespaces = sorted({_get_namespace(workload) for workload in workloads})
     endpoints = {
         namespace: _list_public_endpoints(access, namespace) for namespace in namespaces[:MAX_DISCOVERED_RESOURCES]
     }
-    resources = []
-    for kind, workload in user_workloads:
+    workload_resources = []
+    for kind, workload in kinds_and_workloads:
         namespace_endpoints = endpoints.get(_get_namespace(workload), [])
-        resources.append(_build_resource(kind, workload, namespace_endpoints))
+        workload_resources.append(_build_resource(kind, workload, namespace_endpoints))
 
-    groups = group_discovery.discover_groups(access, user_workloads, resources)
-    helm_releases = _build_helm_releases(access, workloads, resources)
-    resources += [*helm_releases, *groups]
+    groups = group_discovery.discover_groups(access, kinds_and_workloads, workload_resources)
+    helm_releases = _build_helm_releases(access, workloads, workload_resources)
+    resources = [*workload_resources, *helm_releases, *groups]
     # False sorts first: the configured namespace, then resources with a URL, then Helm releases, then groups.
     resources.sort(
         key=lambda resource: (
@@ -73,7 +73,10 @@ def _build_helm_releases(
 
     # Helm stores releases in Secrets, so the service account must be able to list them.
     namespaces = {namespace for namespace, _ in urls}
-    has_helm_role = {namespace: client.is_allowed(access, namespace, "list", "", "secrets") for namespace in namespaces}
+    has_helm_role = {
+        namespace: client.is_allowed(access, namespace, verb="list", group="", resource="secrets")
+        for namespace in namespaces
+    }
 
     releases = []
     for (namespace, name), url in urls.items():
@@ -110,7 +113,7 @@ def _get_token_namespace(access: ConnectionConfig) -> str:
     claims = credentials.read_claims(token)
     token_namespace = dig(claims, "kubernetes.io", "namespace") or dig(claims, "kubernetes.io/serviceaccount/namespace")
     name = access.settings.get("namespace")
-    if token_namespace and name in (None, "default"):  # "default" does not count as a selection
+    if token_namespace and name in (None, "default"):  # "default" may be only a fallback, so prefer the token's
         name = token_namespace
     if not name:
         raise ProviderError(

@@ -42,26 +42,27 @@ def patch(
     current: Mapping[str, object],
     operations: list[PatchOperation],
 ) -> PatchResult:
-    """Send a JSON Patch for the object `current`, then return the changed fields to their field managers.
+    """Patch the object `current`, then give ownership of the changed fields back to their previous field managers.
 
-    Raises NotSentError or ResponseLostError for the patch only.
+    The patch can raise NotSentError or ResponseLostError. A failed ownership transfer only adds a warning.
     """
     response = client.patch(access, attempt, path, operations)
     if not response.ok:
         return PatchResult(response)
     try:
-        reason = _transfer_fields(access, attempt, path, current, response.json())
+        failure = _transfer_fields(access, attempt, path, before=current, after=response.json())
     except ProviderError:  # the change itself is applied, so the step must not fail
-        reason = "the request did not complete"
-    if not reason:
+        failure = "the request did not complete"
+    if not failure:
         return PatchResult(response)
-    return PatchResult(response, f" Could not return the changed fields to their owner ({reason}). {CONFLICT_ADVICE}")
+    return PatchResult(response, f" Could not return the changed fields to their owner ({failure}). {CONFLICT_ADVICE}")
 
 
 def build_last_applied(current: object, template_path: Iterable[str], template: object) -> dict[str, str]:
-    """Return the annotation update that lets the next client-side apply remove what `template` restores.
+    """Return kubectl's last-applied-configuration annotation, updated with the restored pod `template`.
 
-    `template_path` locates the pod template, such as ("spec", "template"). Empty without client-side apply.
+    `kubectl apply` removes only the fields listed there, so without this, restored fields would outlive the next
+    deployment. `template_path` is usually ("spec", "template"). Return {} if the annotation has no such template.
     """
     *parents, name = template_path
     annotation = dig(current, "metadata", "annotations", LAST_APPLIED_ANNOTATION)
@@ -79,7 +80,7 @@ def build_last_applied(current: object, template_path: Iterable[str], template: 
 
 
 def blocks_next_apply(resource: Mapping[str, object]) -> bool:
-    """Return whether the portal still owns fields of an object that is deployed with server-side apply."""
+    """Return whether the object's next server-side apply could conflict with fields that the portal still owns."""
     entries = list_entries(resource)
     portal_fields: set[FieldPath] = set()
     for entry in filter(_is_portal, entries):
@@ -106,9 +107,10 @@ def _transfer_fields(
     before: Mapping[str, object],
     after: Mapping[str, object],
 ) -> str:
-    """Return the portal's fields to their managers, given the object `before` and `after` the portal's patch.
+    """Give ownership of the fields that the portal patched back to their previous Kubernetes field managers.
 
-    Retries on a conflict. Returns the reason for a failure, or "" on success. Raises ProviderError.
+    `before` and `after` are the object before and after that patch. Retries on a conflict. Returns the reason for a
+    failure, or "" on success. Raises ProviderError.
     """
     for _ in range(MAX_TRANSFER_ATTEMPTS):
         operations = _build_transfer(before, after)
@@ -124,9 +126,10 @@ def _transfer_fields(
 
 
 def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -> list[PatchOperation]:
-    """Return the JSON Patch that hands the portal's fields to other managers, except for its own annotations.
+    """Return a JSON Patch to `managedFields` that gives the fields the portal changed back to the deployment tools.
 
-    `before` and `after` are the object before and after the portal's change.
+    Otherwise their next server-side apply would conflict. The portal keeps only its own annotations. `before` and
+    `after` are the object before and after the portal's change.
     """
     entries = list_entries(after)
     portal_index = next((index for index, entry in enumerate(entries) if _is_portal(entry)), None)
@@ -138,14 +141,16 @@ def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -
     if not released:
         return []
 
+    # Prefer the field managers that use server-side apply.
     appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_applier(entry)}
     if not appliers:
-        # kubectl converts the entry of a client-side applier when the team switches to server-side apply. That
-        # conflicts unless `last-applied-configuration` matches, which a rollback ensures only for the pod template.
+        # Fall back to client-side `kubectl apply`, so that the team can later switch to server-side apply. The switch
+        # conflicts on fields that differ from last-applied-configuration. A rollback updates that annotation only for
+        # the pod template, so hand over only the template and the annotation itself.
         appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_client_side_applier(entry)}
         released = {field for field in released if field == LAST_APPLIED_FIELD or _is_template_field(field)}
 
-    operations = [_test_entry(entries, portal_index)]
+    operations = [_test_entry(entries, portal_index)]  # fail if the entry has changed concurrently
     for manager, fields in _assign_fields(released, appliers).items():
         if fields:
             operations += _build_grant(entries, appliers[manager], fields)
@@ -153,11 +158,14 @@ def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -
 
 
 def _assign_fields(released: set[FieldPath], appliers: Mapping[str, Mapping[str, object]]) -> dict[str, set[FieldPath]]:
-    """Return the released fields that each applier receives, by manager name.
+    """Decide which Kubernetes field manager gets each field that the portal gives up (`released`).
 
-    A field returns to the appliers that owned it. Restored content goes to the applier that deploys the object, so
-    that its next apply removes whatever its manifest lacks. Other fields, such as the replica count of an autoscaled
-    workload, are left without an owner: an applier that was given them would reset them.
+    `appliers` maps manager names to their `managedFields` entries from before the rollback.
+
+    - A field that had an owner returns to that owner.
+    - Other content fields (those in a section that a rollback restores) go to the manager with the most content, which
+      is taken to be the deployment tool. Its next apply then removes any that its manifest lacks.
+    - The rest, such as an autoscaled replica count, stay unowned, because an owner's next apply would reset them.
     """
     assigned = {}
     content_counts: dict[str, int] = {}
@@ -177,7 +185,10 @@ def _assign_fields(released: set[FieldPath], appliers: Mapping[str, Mapping[str,
 def _build_grant(
     entries: Sequence[Mapping[str, object]], applier: Mapping[str, object], fields: set[FieldPath]
 ) -> list[PatchOperation]:
-    """Return the JSON Patch operations that add `fields` to the applier's `managedFields` entry."""
+    """Return JSON Patch operations that make another field manager, such as kubectl, an owner of `fields`.
+
+    `entries` are the object's current `managedFields`, and `applier` is that manager's entry from before our patch.
+    """
     for index, entry in enumerate(entries):
         if _get_key(entry) == _get_key(applier):
             return [_test_entry(entries, index), _set_fields(index, get_fields(entry) | fields)]
@@ -225,9 +236,12 @@ def _is_content(field: FieldPath) -> bool:
 
 
 def _flatten(tree: Mapping[str, Any], prefix: FieldPath) -> set[FieldPath]:
-    """Convert FieldsV1 to paths. A node is a member if it has no children, or has the child "."."""
-    is_member = not tree or "." in tree
-    fields = {prefix} if prefix and is_member else set()
+    """Return the paths of the owned fields in a `managedFields` FieldsV1 tree, each starting with `prefix`.
+
+    A node is owned if it is a leaf, or has the special child ".". The root has no path, so it is omitted.
+    """
+    is_owned = not tree or "." in tree
+    fields = {prefix} if prefix and is_owned else set()
     for key, child in tree.items():
         if key != ".":
             fields |= _flatten(child, (*prefix, key))
@@ -247,9 +261,10 @@ def _nest(fields: set[FieldPath]) -> dict[str, object]:
 
 
 def _select_applied(applied: Any, live: Any, restored: Any) -> Any:
-    """Return the parts of `restored` that kubectl has applied or that differ from `live`.
+    """Return the parts of a restored pod template that belong in kubectl's last-applied-configuration, recursively.
 
-    The rest consists of server defaults and other tools' additions, which the next apply must not remove.
+    Keep a field if that annotation (`applied`) already has it, or if the rollback changes it from its `live` value.
+    Other fields are server defaults or other tools' additions; listing them would make the next apply remove them.
     """
     if isinstance(restored, dict):
         applied_fields = applied if isinstance(applied, dict) else {}
@@ -259,7 +274,7 @@ def _select_applied(applied: Any, live: Any, restored: Any) -> Any:
             for key, value in restored.items()
             if key in applied_fields or live_fields.get(key) != value
         }
-    if isinstance(restored, list) and all(dig(element, "name") for element in restored):
+    if isinstance(restored, list) and all(dig(element, "name") for element in restored):  # such as containers
         return _select_applied_by_name(applied or [], live or [], restored)
     return restored
 
@@ -267,7 +282,11 @@ def _select_applied(applied: Any, live: Any, restored: Any) -> Any:
 def _select_applied_by_name(
     applied: list[object], live: list[object], restored: list[dict[str, object]]
 ) -> list[object]:
-    """Like `_select_applied`, for a list whose items are matched by name, such as containers."""
+    """Return the `restored` list items, such as containers, that belong in kubectl's last-applied-configuration.
+
+    Items are matched by name. One that the annotation (`applied`) already has is filtered field by field. Any other is
+    included only if the rollback changes it from its `live` value.
+    """
     applied_items = {dig(item, "name"): item for item in applied}
     live_items = {dig(item, "name"): item for item in live}
     selected = []

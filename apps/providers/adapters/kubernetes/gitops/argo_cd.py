@@ -71,14 +71,14 @@ class Application(HoldTarget):
         return self.body.get("operation") is not None
 
     def describe_scope(self) -> str:
-        """Say what else the suspension affects: the first few workloads by name, the rest as counts per kind."""
-        others = self._list_other_resources()
-        listed_kinds = {*WORKLOAD_TITLES, "Application"}
-        workloads = [_format_resource(entry) for entry in others if entry.get("kind") in listed_kinds]
-        listed_names = workloads[:MAX_LISTED_WORKLOADS]
-        unlisted = [entry for entry in others if _format_resource(entry) not in listed_names]
-        counts = Counter(str(entry.get("kind")) for entry in unlisted)
-        labels = listed_names + [f"{kind} ({count})" for kind, count in sorted(counts.items())]
+        """Describe what else turning off auto-sync affects: a few workloads by name, and counts by kind of the rest."""
+        other_resources = self._list_other_resources()
+        workload_kinds = {*WORKLOAD_TITLES, "Application"}
+        workloads = [entry for entry in other_resources if entry.get("kind") in workload_kinds]
+        names = [_format_resource(entry) for entry in workloads[:MAX_LISTED_WORKLOADS]]
+        remaining = [entry for entry in other_resources if _format_resource(entry) not in names]
+        counts = Counter(str(entry.get("kind")) for entry in remaining)
+        labels = names + [f"{kind} ({count})" for kind, count in sorted(counts.items())]
 
         coverage = ""
         if labels:
@@ -103,7 +103,10 @@ class Application(HoldTarget):
         return {"operation": None}
 
     def may_hold_other_workloads(self) -> bool:
-        """Return True if another workload may be rolled back, which shows as being out of sync with Git."""
+        """Return whether another workload may be rolled back too, and so still need auto-sync to stay off.
+
+        A rolled-back workload shows as out of sync with Git.
+        """
         if not self._resources:  # Argo CD has not listed them, so it cannot be ruled out
             return True
         return any(
@@ -112,7 +115,7 @@ class Application(HoldTarget):
         )
 
     def tolerates_suspension_of(self, child: dict[str, object]) -> bool:
-        """Return True if syncing this Application leaves the sync policy of a child Application alone."""
+        """Return whether a child Application's auto-sync stays turned off when this parent Application syncs."""
         sync_options = dig(self.body, "spec", "syncPolicy", "syncOptions") or ()
         if "RespectIgnoreDifferences=true" not in sync_options or child.get("kind") != "Application":
             return False
@@ -121,7 +124,10 @@ class Application(HoldTarget):
         return _is_ignored(child_rules, AUTOMATED_FIELD)
 
     def list_risks(self, access: ConnectionConfig) -> list[str]:
-        """Check that the ApplicationSet, if there is one, keeps both the suspension and the portal's annotations."""
+        """Return warnings if this Application's owner, usually an ApplicationSet, could overwrite a rollback's changes.
+
+        A rollback turns off auto-sync, and adds "hold" annotations that record how to turn it on again.
+        """
         metadata = self.body["metadata"]
         owners = metadata.get("ownerReferences")
         if not owners:
@@ -157,6 +163,7 @@ class Application(HoldTarget):
         ]
 
     def read_git_state(self, access: ConnectionConfig) -> GitState:
+        """Return the Git revision that Argo CD wants to deploy, with a description. It is "" if unresolved."""
         revisions = _list_revisions(dig(self.body, "status", "sync"))
         if not revisions or dig(self.body, "status", "sync", "status") == "Unknown":
             return GitState("", "a revision that Argo CD has not resolved")
@@ -174,28 +181,30 @@ class Application(HoldTarget):
     def is_rolled_back_revision(self, git_state: GitState) -> bool | None:
         """Return whether Git is still at the revision that was rolled back, or None if that is unknown.
 
-        The last sync is compared too, because a hold may not record a revision, and someone may have synced manually.
+        The base class compares Git with the revision recorded at rollback time. Argo CD's last sync is checked too,
+        because no revision may have been recorded, or someone may have synced manually since.
         """
         if not git_state.revision or not self._last_synced_revision:
             return super().is_rolled_back_revision(git_state)
         if git_state.revision == self._last_synced_revision and not self._is_synced:
             return True  # the cluster has changed since the last sync, but Git has not
-        return bool(super().is_rolled_back_revision(git_state))  # the last sync settles an unknown result as False
+        # The last sync shows no sign of a rollback, so treat an unknown result as False.
+        return bool(super().is_rolled_back_revision(git_state))
 
     def verify_sync(self, access: ConnectionConfig, since: datetime | None) -> Verification:
-        """Verify that the current Git revision is synced. A sync that failed before `since` is not final."""
+        """Verify that Argo CD has synced the current Git revision. If it failed before `since`, wait for a retry."""
         git_state = self.read_git_state(access)
         phase = self._last_sync.get("phase")
-        was_attempted = git_state.revision == self._last_synced_revision and not self.is_syncing
-        # A parent without self-heal has nothing to sync, and stays out of sync until its child is resumed.
+        has_tried_revision = git_state.revision == self._last_synced_revision and not self.is_syncing
+        # In an app of apps, a parent without self-heal stays out of sync while its child's auto-sync is turned off.
+        # A successful sync of this revision is therefore enough for a parent.
         is_parent = self.depth > 0
-        is_finished_parent = is_parent and was_attempted and phase == "Succeeded"
-        is_done = self._is_synced or is_finished_parent
-        is_settled = bool(git_state.revision) and not self.is_syncing
-        if is_done and is_settled:
+        is_synced_parent = is_parent and has_tried_revision and phase == "Succeeded"
+        is_up_to_date = self._is_synced or is_synced_parent
+        if is_up_to_date and git_state.revision and not self.is_syncing:
             return Verification(VerificationStatus.SATISFIED, f"{self.title} has synced {git_state.description}.")
 
-        if was_attempted and phase in ("Failed", "Error"):
+        if has_tried_revision and phase in ("Failed", "Error"):
             reason = sanitise_text(self._last_sync.get("message"))
             is_final = since is None or self._has_finished_sync_since(since)
             status = VerificationStatus.VIOLATED if is_final else VerificationStatus.NOT_YET
@@ -222,7 +231,10 @@ class Application(HoldTarget):
 
     @property
     def _is_synced(self) -> bool:
-        """Whether the managed objects match Git. Other resources may be out of sync for good, as without pruning."""
+        """Whether the objects relevant to the rollback (`managed`) match Git.
+
+        The Application's other resources are ignored: they can be permanently out of sync, such as if pruning is off.
+        """
         statuses = [entry.get("status") for entry in self._resources if _is_entry_for(entry, self.managed)]
         if not statuses:  # fall back to the status of the whole Application
             statuses = [dig(self.body, "status", "sync", "status")]
@@ -236,7 +248,7 @@ def _rule_selects_application(rule: dict[str, object], application: dict[str, ob
     """Return True if an `ignoreDifferences` rule covers the Application. A blank name or namespace matches any."""
     return (
         rule.get("kind") in ("Application", "*")
-        and rule.get("group") in (ROLLOUT.api_group, "*")
+        and rule.get("group") in (ROLLOUT.api_group, "*")  # Argo CD and Argo Rollouts share an API group
         and rule.get("name") in (None, "", dig(application, "metadata", "name"))
         and rule.get("namespace") in (None, "", dig(application, "metadata", "namespace"))
     )
@@ -267,10 +279,14 @@ def get_tracking_name(resource: dict[str, object]) -> str:
 
 
 def fetch_application(access: ConnectionConfig, tracking_name: str, resource: dict[str, object]) -> Application:
-    """Fetch the Application that tracks `resource`. Raises ApplicationUnavailableError, or another ProviderError."""
-    own_namespace, _, name = tracking_name.rpartition("_")
-    configured = own_namespace or str(access.settings.get(NAMESPACE_SETTING) or "").strip()
-    namespaces = (configured,) if configured else DEFAULT_NAMESPACES
+    """Fetch the Application that tracks `resource`. Raises ApplicationUnavailableError, or another ProviderError.
+
+    `tracking_name` is "<name>" or "<namespace>_<name>". Without a namespace there or in the settings, use the first of
+    Argo CD's usual namespaces that RBAC lets us read.
+    """
+    tracking_namespace, _, name = tracking_name.rpartition("_")
+    explicit_namespace = tracking_namespace or str(access.settings.get(NAMESPACE_SETTING) or "").strip()
+    namespaces = (explicit_namespace,) if explicit_namespace else DEFAULT_NAMESPACES
     if not all(map(client.is_valid_name, (name, *namespaces))):
         raise ApplicationUnavailableError("Its name or namespace is not a valid Kubernetes name.")
 
@@ -284,8 +300,8 @@ def fetch_application(access: ConnectionConfig, tracking_name: str, resource: di
             continue
         if body is None:
             raise ApplicationUnavailableError(_explain_unavailable(access, namespace))
-        entries = dig(body, "status", "resources")
-        if entries and not any(_is_entry_for(entry, [resource]) for entry in entries):
+        managed_resources = dig(body, "status", "resources")
+        if managed_resources and not any(_is_entry_for(entry, [resource]) for entry in managed_resources):
             raise ApplicationUnavailableError(
                 f"The application of that name in namespace {namespace} does not list it, so it may be managed from "
                 "another cluster."
