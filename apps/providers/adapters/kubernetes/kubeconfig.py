@@ -177,9 +177,9 @@ def _get_user_credentials(document: Mapping[str, object], name: str) -> dict[str
 
 
 def _get_eks_defaults(document: Mapping[str, object], context: object, server: str) -> dict[str, str]:
-    """Return the cluster's name and region, from the plugin's arguments and the server's host name.
+    """Return an EKS cluster's name and region, from the server's host name and the credential plugin's arguments.
 
-    The plugin's role and profile are the user's own, so they are not taken over.
+    The AWS role and profile in those arguments belong to the person who exported the kubeconfig, so they are ignored.
     """
     defaults = {}
     if host_match := re.search(r"\.(?P<region>[a-z0-9-]{1,30})\.eks\.amazonaws\.com", server):
@@ -220,7 +220,7 @@ def _describe_plugin(command: str) -> str:
 
 
 def _get_data(section: object, key: str) -> str:
-    """Return the decoded `<key>-data`, or "" if the section has neither that nor a path in `key`."""
+    """Return the PEM text in a kubeconfig's base64 `<key>-data`, or "". A file path in `<key>` is rejected."""
     encoded = _get_text(section, f"{key}-data")
     if not encoded and _get_text(section, key):
         raise _error(f"The kubeconfig's {key} is a file path, which the portal does not read. {EXPORT_ADVICE}")

@@ -23,6 +23,7 @@ MAX_CONFLICT_RETRIES = 4
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     """Return the outcome of a write that was not accepted. `operation` is a verb phrase."""
     error_text = client.extract_error_text(access, response)
+    # This generic message is how the API server reports a failed `test` operation in a JSON Patch.
     has_failed_patch_test = response.status == 422 and "rejected our request due to an error" in error_text
     if response.status == 409 or has_failed_patch_test:
         # Every write has preconditions, so a conflict means that nothing was written.

@@ -58,24 +58,27 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
 
 
 def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
-    """Dry-run a rollback to the previous revision, and to the current one, which is the target after the next release.
+    """Test a Helm rollback to the previous revision with a server-side dry run. Raises ProviderError.
 
-    An invalid object affects only its revision, so it is a warning. Raises ProviderError.
+    Missing permissions are errors. An invalid object affects only rollbacks to its own revision, so it is a warning.
     """
     history = helm_records.list_revisions(access, ref)
     deployed = helm_releases.find_deployed(history) or history[0]
     earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED)
+    # Use the latest earlier revision with a different manifest, or the deployed one if there is none.
     previous = next((revision for revision in earlier if revision.fingerprint != deployed.fingerprint), deployed)
 
     cluster = manifests.ObjectReader(access, ref)
     current_objects = helm_releases.list_current_objects(access, ref, history)
     previous_objects = helm_releases.list_objects(access, ref, previous)
-    removed = helm_deletions.removed_objects(cluster, current_objects, previous_objects)
-    deletions = helm_deletions.plan(cluster, current_objects, previous_objects)
+    deletion_candidates = helm_deletions.removed_objects(cluster, current_objects, previous_objects)
+    deletion_plan = helm_deletions.plan(cluster, current_objects, previous_objects)
+    # Also test the objects that the deployed revision added, because it becomes the target after the next release.
     deployed_objects = helm_releases.list_objects(access, ref, deployed)
-    deployed_only = helm_deletions.removed_objects(cluster, deployed_objects, previous_objects)
-    objects_to_delete = helm_deletions.select_listed(cluster, removed, deletions.parameters)
-    dry_run = helm_dry_run.run(cluster, [*previous_objects, *deployed_only], objects_to_delete)
+    added_since_previous = helm_deletions.removed_objects(cluster, deployed_objects, previous_objects)
+    objects_to_apply = [*previous_objects, *added_since_previous]
+    objects_to_delete = helm_deletions.select_listed(cluster, deletion_candidates, deletion_plan.parameters)
+    dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
 
     findings = [Finding("error", message, "rights", may_write=False) for message in dry_run.forbidden]
     findings += [
@@ -122,6 +125,7 @@ def _check_live_revision(access: ConnectionConfig, workload: Workload) -> list[F
             findings.append(Finding("warning", f"The latest rollout is stuck: {message}", "live"))
         elif not workload.paused:  # paused by Argo Rollouts, not in the spec
             findings.append(_check_strategy_pause(workload))
+    # With server-side apply, fields that the portal last wrote would conflict with the team's next deployment.
     if field_ownership.blocks_next_apply(workload.template_owner.body):
         message = f"The portal still owns fields of {workload.template_owner.ref}. {field_ownership.CONFLICT_ADVICE}"
         findings.append(Finding("warning", message, "field_ownership"))

@@ -54,7 +54,10 @@ ObjectOperation = tuple[Callable[[manifests.Resource], Outcome | None], manifest
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Dry-run the step, and record the revision's fingerprint and what it deletes. Raises ProviderError."""
+    """Plan a Helm rollback and test it with a dry run. Raises ProviderError.
+
+    The returned parameters fix what is approved: the manifest's hash, the image digest and the objects to delete.
+    """
     if call.parameters.get(DELETES.name) or call.parameters.get(UNDO_DELETES.name):
         return ResolvedParameters(
             refusals=[f"Leave “{DELETES.name}” and “{UNDO_DELETES.name}” blank. The plan sets them."]
@@ -74,6 +77,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 
     pinned_digest = digests.get_pin(planned_call)
     objects_to_apply = [_pin_image(resource, target.image, pinned_digest) for resource in target_objects]
+    # Of the objects that the target revision lacks, delete only those that the deletion plan lists.
     removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
     objects_to_delete = helm_deletions.select_listed(cluster, removed, deletions.parameters)
     dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
@@ -113,7 +117,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     deployed = find_deployed(history)
     workload = fetch_main_workload(access, ref, deployed)
     running_image = get_running_image(workload)
-    has_drifted = deployed is not None and running_image not in ("", deployed.image)
+    has_drifted = deployed is not None and running_image not in ("", deployed.image)  # changed outside Helm
     latest = history[0]
 
     revision_text = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
@@ -123,8 +127,9 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if latest is not deployed:
         summary += f" Revision {latest.number} is {latest.status}."
 
+    # A rollback creates a new revision number, so compare fingerprints, which are hashes of the manifests.
     is_target_deployed = latest is deployed and latest.fingerprint == target.fingerprint
-    is_pin_applied = workload is None or digests.is_pin_applied(call, workload)
+    is_pin_applied = workload is None or digests.is_pin_applied(call, workload)  # any planned image digest is set
     reached = is_target_deployed and is_pin_applied and not has_drifted
     state = ObservedState.DESIRED if reached else ObservedState.OTHER
 
@@ -147,17 +152,20 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     current_objects = list_current_objects(access, ref, history)
     target_objects = list_objects(access, ref, target_record)
     cluster = manifests.ReleaseObjects(access, attempt, ref)
-    for item in target_objects:
-        cluster.path_of(item)  # fail on an unknown kind before anything changes
+    for resource in target_objects:
+        cluster.path_of(resource)  # fail on an unknown kind before anything changes
 
-    removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
+    absent_from_target = helm_deletions.removed_objects(cluster, current_objects, target_objects)
     approved_deletions = call.parameters.get(DELETES.name) or ()
-    pinned_objects = [_pin_image(item, target_record.image, digests.get_pin(call)) for item in target_objects]
-    manager = cluster.find_field_manager([*target_objects, *removed])
+    pinned_digest = digests.get_pin(call)  # "" unless the plan fixes the image to a digest
+    objects_to_apply = [_pin_image(resource, target_record.image, pinned_digest) for resource in target_objects]
+    # Apply under the same server-side apply field manager as the tool that deploys the release.
+    manager = cluster.find_field_manager([*target_objects, *absent_from_target])
     apply_object = partial(cluster.apply, manager=manager)
-    operations: list[ObjectOperation] = [(apply_object, item) for item in pinned_objects]
-    operations += [(cluster.delete, item) for item in helm_deletions.select_listed(cluster, removed, call.parameters)]
-    skipped_deletions = helm_deletions.unapproved(cluster, removed, approved_deletions)
+    objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, call.parameters)
+    operations: list[ObjectOperation] = [(apply_object, resource) for resource in objects_to_apply]
+    operations += [(cluster.delete, resource) for resource in objects_to_delete]
+    skipped_deletions = helm_deletions.unapproved(cluster, absent_from_target, approved_deletions)
 
     outcome = _deploy(access, attempt, ref, history, target_record, operations)
     if outcome.kind is OutcomeKind.SUCCEEDED and skipped_deletions:
@@ -182,9 +190,10 @@ def _deploy(
     target: HelmRevision,
     operations: Sequence[ObjectOperation],
 ) -> Outcome:
-    """Write the next revision's record, apply and delete the objects, and mark that revision as deployed."""
+    """Create the next Helm revision, apply and delete the cluster objects, and mark that revision as deployed."""
     latest = history[0]
-    if latest.status == PENDING and latest.fingerprint == target.fingerprint:
+    has_target_manifest = latest.fingerprint == target.fingerprint
+    if latest.status == PENDING and has_target_manifest:
         number = latest.number  # continue the revision of an earlier attempt
     else:
         number = latest.number + 1
@@ -198,9 +207,11 @@ def _deploy(
             outcome = _mark_deployed(access, attempt, ref, history, number)
         else:
             outcome = failure
+            # After a retryable failure, the revision stays pending, so that the next attempt continues it.
             if failure.kind is OutcomeKind.REJECTED and not failure.retryable:
                 helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failure.message}")
-        return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)  # the new revision's record exists
+        # The new revision already exists, so any failure is a partial change.
+        return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)
     except (ResponseLostError, InvalidResponseError):
         raise  # the request's effect is unknown, so it must not be reported as rejected
     except ProviderError as error:
@@ -216,7 +227,8 @@ def _create_pending_revision(
         target_record = helm_records.get_record(access, ref, target.number)
         latest_record = helm_records.get_record(access, ref, latest.number)
         labels = helm_records.get_custom_labels(access, ref, target.number)
-    except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"
+    except ProviderError as error:
+        # Raising would report that nothing changed, but this step may already have suspended a GitOps controller.
         return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
     record = helm_records.build_rollback_record(target_record, latest_record, latest.number + 1)
     return helm_records.create_record(access, attempt, ref, record, labels)
@@ -302,8 +314,11 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
 
 
 def _resolve_target(ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]) -> HelmRevision:
-    """Return the approved revision, by identity or fingerprint if the call has one. Raises ProviderError if gone."""
-    requested = str(call.parameters["deployment"]).strip()
+    """Return the Helm revision that the call was approved for. Raises ProviderError if it is gone.
+
+    Revision numbers can be reused, so the call's immutable ID or manifest hash ("template") takes precedence.
+    """
+    requested = str(call.parameters["deployment"]).strip()  # a revision number
     target = next((revision for revision in history if str(revision.number) == requested), None)
     if immutable_id := call.parameters.get(IMMUTABLE_ID.name):
         matches = [revision for revision in history if get_immutable_id(ref, revision, history) == immutable_id]
@@ -338,11 +353,12 @@ def _observe_with_pods(
 
 
 def _apply_with_pods(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Like `apply`, then delete the broken pods that a StatefulSet would wait for indefinitely.
+    """Apply the rollback, and delete any broken pods that a StatefulSet would wait for indefinitely.
 
-    That takes a second attempt: a pod deleted before the controller sees the new template is recreated as it was.
+    The pods are deleted in a second attempt, because a pod that is deleted before the controller has seen the new
+    template is recreated with the old one.
     """
-    if observe(access, call).state is ObservedState.DESIRED:
+    if observe(access, call).state is ObservedState.DESIRED:  # an earlier attempt applied the rollback
         blocked = _list_blocked_statefulsets(access, call)
         if blocked:
             deletions = [partial(stale_pods.delete_pods, access, attempt, workload, pods) for workload, pods in blocked]

@@ -163,7 +163,10 @@ def _patch_status(
     status_updates: Mapping[str, bool],
     message: str,
 ) -> Outcome:
-    """Write commands to the status, conditional on the Rollout's UID and pod hash being unchanged."""
+    """Set status flags such as `abort`, which the Argo Rollouts controller acts on. `message` reports success.
+
+    The patch applies only if the Rollout's UID and pod hash are unchanged.
+    """
     operations: list[PatchOperation] = [
         _build_test_operation(rollout, "/metadata/uid"),
         _build_test_operation(rollout, "/status/currentPodHash"),

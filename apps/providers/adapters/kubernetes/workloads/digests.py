@@ -73,7 +73,7 @@ def get_identity(workload: Workload | None) -> dict[str, str]:
 
 
 def get_readings(access: ConnectionConfig, workload: Workload | None) -> dict[str, str]:
-    """Return the digest that the workload's spec runs, for `Observation.readings`. An undo restores it."""
+    """Return the image digest that the workload runs, as an observation's readings, so that an undo can restore it."""
     if workload is None:
         return {}
     image = images.get_main_image(workload.template, workload.ref.name)
@@ -82,11 +82,12 @@ def get_readings(access: ConnectionConfig, workload: Workload | None) -> dict[st
 
 
 def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workload | None) -> ResolvedParameters:
-    """Decide whether to pin the target's `image`, and describe what is known about its digest.
+    """Plan how to ensure that the target's `image` tag runs the same code as it did originally.
 
+    A tag such as `latest` may have moved since. The step then pins the recorded digest in the image name.
     `workload` is the main workload before the change, if it exists. Raises ProviderError.
     """
-    if not image or images.get_digest(image):  # there is nothing to pin, so cancel a requested pin
+    if not image or images.get_digest(image):  # no image, or it already names a digest: cancel any requested pin
         return ResolvedParameters({PIN_DIGEST.name: False} if get_pin(call) else {})
 
     current_image, running_digests = _read_current_image(access, workload)
@@ -104,7 +105,7 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
     parameters: dict[str, object] = {}
     if not digest:
         effect = "The target's image digest is unknown, so the portal cannot confirm that it runs the same code again."
-        is_shared_inexact_tag = is_same_reference and not images.has_exact_tag(image)
+        is_shared_inexact_tag = is_same_reference and not images.has_exact_tag(image)  # such as v2, unlike v2.3.1
         may_have_moved = has_moving_tag or is_shared_inexact_tag
         if may_have_moved and running_digests and call.action == ROLLBACK.name:
             parameters[REJECTED_DIGESTS.name] = sorted(running_digests)
@@ -123,7 +124,7 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
 
 
 def warn_about_other_images(templates: Iterable[object], main_image: str) -> list[tuple[str, str]]:
-    """Return a warning for moving tags on other images than the main one, whose digests are not recorded."""
+    """Warn about secondary images with a moving tag such as `latest`. Only the main image's digest is recorded."""
     other_images = set()
     for template in templates:
         for container in images.list_containers(template):
@@ -138,10 +139,11 @@ def warn_about_other_images(templates: Iterable[object], main_image: str) -> lis
 def verify(
     access: ConnectionConfig, call: ActionCall, image: str, workloads: Sequence[Workload], rollout: Verification
 ) -> Verification:
-    """Add the digest check to the verification of a rollout, once that is satisfied. Raises ProviderError."""
+    """Once the `rollout` verification has passed, check which digest of `image` the pods run. Raises ProviderError."""
     is_referenced_by_tag = bool(image) and not images.get_digest(image)
     if rollout.status is not VerificationStatus.SATISFIED or not is_referenced_by_tag:
         return rollout
+    # The plan has the target's digest if known. Otherwise it may list the bad release's digests, which must be gone.
     expected = str(call.parameters.get(IMAGE_DIGEST.name) or "")
     rejected = set(call.parameters.get(REJECTED_DIGESTS.name) or ())
     if not expected and not rejected:
@@ -173,6 +175,7 @@ def _list_ready_digests(access: ConnectionConfig, workloads: Sequence[Workload],
 
 
 def _describe_wrong_digest(image: str, actual: str, expected: str) -> str:
+    """Explain that the pods run the wrong digest. `expected` is "" if only the bad release's digest is known."""
     if expected:
         return (
             f"The pods run {actual}, not the target's digest {expected}. The tag of {image} has moved. "
@@ -185,7 +188,7 @@ def _describe_wrong_digest(image: str, actual: str, expected: str) -> str:
 
 
 def _read_current_image(access: ConnectionConfig, workload: Workload | None) -> tuple[str, set[str]]:
-    """Return the main image in the workload's spec, without a pin, and the digests that its pods have pulled."""
+    """Return the workload's main image, minus any digest that a rollback added, and the digests that its pods run."""
     if workload is None:
         return "", set()
     image = images.get_main_image(images.unpin(workload.template), workload.ref.name)
@@ -199,7 +202,7 @@ def _read_current_image(access: ConnectionConfig, workload: Workload | None) -> 
 def _filter_current_pods(
     access: ConnectionConfig, workload: Workload, pods: Iterable[Mapping[str, object]]
 ) -> Sequence[Mapping[str, object]]:
-    """Return the pods of the workload's spec. Argo Rollouts may keep idle pods of other revisions."""
+    """Return the pods of the revision that is now in the workload's spec, leaving out those of other revisions."""
     if workload.ref.kind is ROLLOUT:
         pod_hash = argo_rollouts.get_current_hash(workload)
         return [pod for pod in pods if dig(pod, "metadata", "labels", argo_rollouts.TEMPLATE_HASH_LABEL) == pod_hash]

@@ -57,7 +57,7 @@ def list_containers(template: object) -> list[Any]:
 def list_pulled_images(templates: Iterable[object], main_image: str, current_image: str) -> tuple[ContainerImage, ...]:
     """Return each image that the pod templates pull, with the main image first.
 
-    `current_image` is the main image in the workload's spec. A rollback pins the digest if that has the same tag.
+    `current_image` is the main image that the workload runs now.
     """
     names: list[str] = []
     always_pulled = set()
@@ -73,6 +73,7 @@ def list_pulled_images(templates: Iterable[object], main_image: str, current_ima
                 always_pulled.add(name)
     names.sort(key=lambda name: name != main_image)  # the main image first
 
+    # If the tag may now point to other code, a rollback pulls the main image by its recorded digest instead.
     pins_main_image = has_moving_tag(main_image) or main_image == current_image
     return tuple(
         ContainerImage(

@@ -95,6 +95,7 @@ class WorkloadSetting:
 
 
 def _get_restart_marker(workload: Workload) -> str:
+    """Return the annotation of the portal's last restart. A Rollout has it on itself, others on the pod template."""
     annotations = (
         workload.annotations if workload.ref.kind is ROLLOUT else dig(workload.template, "metadata", "annotations")
     )

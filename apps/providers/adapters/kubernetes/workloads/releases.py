@@ -51,10 +51,10 @@ def live(access: ConnectionConfig) -> LiveRelease:
 
 
 def live_revision(access: ConnectionConfig, workload: Workload, history: Sequence[Revision]) -> LiveRelease:
-    """Return the serving and desired revisions of one workload. Raises ProviderError."""
+    """Return which revision of a workload serves traffic, and which one is being rolled out. Raises ProviderError."""
     current = revisions.find_current(workload, history)
     desired_reference = current.reference if current else ""
-    weights = _get_revision_weights(workload, history)
+    weights = _get_revision_weights(workload, history)  # by revision reference, only for those that get traffic
     if not weights:
         return LiveRelease(desired_reference, f"the pod template of {workload.ref} (no ready pods)")
 
@@ -80,9 +80,10 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
     """
     workload = fetch_workload(access)
     controllers = lookup.find_controllers(access, [workload], include_parents=False)
-    pin = controllers.build_pin(reference="")  # the reference costs a request, so it is read only if there is a pin
+    # Looking up the current revision costs a request, so the pin's reference is filled in last, if there is a pin.
+    pin = controllers.build_pin(reference="")
     if pin is None and workload.paused:
-        pin = ProductionPin("", None, f"The rollout of {workload.ref} is paused.")
+        pin = ProductionPin(reference="", since=None, reason=f"The rollout of {workload.ref} is paused.")
     if pin is None:
         return None
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))
@@ -119,6 +120,7 @@ def _build_hosted_deployment(
     *,
     is_live: bool,
 ) -> HostedDeployment:
+    """Describe a Kubernetes revision as a deployment that the portal can list and roll back to."""
     image = images.get_main_image(revision.template, workload.ref.name)
     current_image = images.get_main_image(images.unpin(workload.template), workload.ref.name)
     return HostedDeployment(
@@ -127,8 +129,9 @@ def _build_hosted_deployment(
         ready=True,
         served_production=True if is_live else None,  # unknown: the cluster does not record past traffic
         commit=images.parse_commit(images.get_tag(image)),
-        message=revision.cause or image,
+        message=revision.cause or image,  # `cause` is Kubernetes' recorded change cause
         version=version_labels[revision.reference],
+        # Kubernetes renumbers a revision each time that it is rolled back to.
         aliases=tuple(str(number) for number in sorted(revision.numbers) if str(number) != revision.reference),
         immutable_id=revision.get_immutable_id(workload),
         image_digest=digests.get_revision_digest(workload, revision, pods),
