@@ -66,8 +66,8 @@ def format_timestamp(timestamp: datetime) -> str:
 def get_earliest_restore_time(project: Mapping[str, object], branch: Mapping[str, object], now: datetime) -> datetime:
     """Return the earliest time that the branch can be restored to. Raises ProviderError.
 
-    Neon retains `history_retention_seconds` of changes, and a branch has no history from before its creation. Whether a
-    restore counts as recreating the branch is undocumented, so that case is left for Neon to validate.
+    Neon retains `history_retention_seconds` of changes, and a branch has no history from before its creation. Neon does
+    not document whether that holds for a branch created by a restore, so only the retention period limits those here.
     """
     retention_seconds = dig(project, "history_retention_seconds")
     if isinstance(retention_seconds, bool) or not isinstance(retention_seconds, int | float):

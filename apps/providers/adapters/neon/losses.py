@@ -36,14 +36,17 @@ def build_destructive_preview(access: ConnectionConfig, call: ActionCall) -> Des
 
 
 def _get_loss_start(call: ActionCall, branch: Record, branches: list[Record]) -> datetime | None:
-    """Return the start of the lost writes: the requested time, or when the two branches diverged."""
+    """Return the time after which a restore loses the writes to `branch`.
+
+    This is the requested restore time or, when restoring from another branch, the time at which the two diverged.
+    """
     if limits.has_restore_point(call.parameters):
         return limits.parse_restore_point(call.parameters).time
-    source = client.find_branch(branches, call.parameters["preserved"])
+    source = client.find_branch(branches, call.parameters["preserved"])  # the branch to restore from
     forked_at = parse_timestamp(dig(source, "parent_timestamp") or dig(source, "created_at")) if source else None
     if dig(source, "parent_id") == branch["id"]:
         return forked_at  # the source was forked from the target
-    # Otherwise an earlier restore preserved the source, and the branches diverged at that restore.
+    # Otherwise, the source is the backup branch that an earlier restore created, so they diverged at that restore.
     return parse_timestamp(dig(branch, "last_reset_at")) or forked_at
 
 

@@ -69,7 +69,10 @@ def _confirm_success(
     expected_resource: tuple[str, str],
     evidence: dict[str, object],
 ) -> Outcome:
-    """Return success if the 2xx response contains the expected resource, otherwise an ambiguous outcome."""
+    """Return success if the 2xx response contains the expected resource, otherwise an ambiguous outcome.
+
+    `expected_resource` is the resource's key in the response and its ID, which is "" if any ID is acceptable.
+    """
     body = response.json()
     resource_key, expected_id = expected_resource
     operations = dig(body, "operations")

@@ -50,7 +50,7 @@ def _check_key_scope(access: ConnectionConfig, project: Record) -> list[Finding]
     try:
         auth_method = dig(client.get_json(access, "/api/v2/auth", "The API key type"), "auth_method")
     except ProviderError:
-        return [Finding("ok", permission_message, "rights")]  # forbidden for project-scoped keys
+        return [Finding("ok", permission_message, "rights")]  # project-scoped keys may not read their own type
     scope = KEY_SCOPE_DESCRIPTIONS.get(str(auth_method), f"authentication method {sanitise_text(auth_method)}")
     return [Finding("ok", f"Using {scope}.", "scope"), Finding("ok", permission_message, "rights")]
 
@@ -90,7 +90,7 @@ def _check_history_retention(project: Record, branch: Record) -> list[Finding]:
 def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
     running_actions = [
         dig(operation, "action")
-        for operation in client.list_operations(access, None)
+        for operation in client.list_operations(access, since=None)
         if dig(operation, "status") in RUNNING_STATUSES
     ]
     if not running_actions:

@@ -49,12 +49,13 @@ def find_by_name_suffix(records: list[Record], name_suffix: str) -> Record | Non
 
 
 def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
-    """Observe whether this attempt's restore has completed. A restore by a third party counts as drift."""
+    """Observe whether this attempt's restore has completed."""
     branches = client.list_branches(access)
     branch = client.get_target_branch(access, branches)
+    # This includes the time of the last restore, so that a restore by someone else is detected as drift.
     identity = {"branch": branch["id"], "restored": str(dig(branch, "last_reset_at") or "never")}
     if attempt:
-        # A restore preserves the old state under this suffix, so that branch shows that it has started.
+        # A restore first saves the old state as a branch with this suffix. If that exists, the restore has started.
         preserved_branch = find_by_name_suffix(branches, f"-before-{get_step_suffix(attempt)}")
         if preserved_branch:
             return _observe_started_restore(access, branch, preserved_branch, identity)
@@ -139,8 +140,12 @@ def _describe_last_restore(branch: Record) -> str:
 def _observe_started_restore(
     access: ConnectionConfig, branch: Record, preserved_branch: Record, identity: dict[str, str]
 ) -> Observation:
-    """Report a started restore as failed, in progress or complete, based on the operations of both branches."""
-    # A snapshot restore creates the target branch anew. Any other restore creates the preserved branch.
+    """Report a started restore as failed, in progress or complete, based on the operations of both branches.
+
+    `preserved_branch` holds the state that `branch` had before the restore.
+    """
+    # To ignore earlier operations, find when the restore began: at the last reset, or else when it created a branch.
+    # A snapshot restore creates a new target branch. Any other restore creates the preserved branch.
     is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]
     new_branch = branch if is_snapshot_restore else preserved_branch
     started_at = parse_timestamp(dig(branch, "last_reset_at")) or parse_timestamp(dig(new_branch, "created_at"))
@@ -174,6 +179,7 @@ def _list_branch_operations(
         }
         operation["action"] = sanitise_text(dig(raw_operation, "action"))
         may_affect_branches = not operation["branch_id"] or operation["branch_id"] in branch_ids
+        # "check_availability" is Neon's routine health check, which is not part of any change.
         if may_affect_branches and operation["action"] != "check_availability":
             operations.append(operation)
     operations.reverse()  # Neon lists newest first; reversing keeps equal timestamps in order in the stable sort

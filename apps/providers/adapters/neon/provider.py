@@ -227,13 +227,13 @@ class Neon(Provider):
             return error.outcome
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Verify that all operations succeeded. A permanently failed operation is a violation."""
+        """Verify that the Neon operations started by the call have finished, with a result line for each."""
         observation = self.observe(access, call, attempt)
-        mark_by_status = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
+        line_state_by_status = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
         lines = []
         for name, value in observation.readings.items():
-            if value in OPERATION_STATUSES:  # the other readings are not about operations
-                lines.append((mark_by_status.get(value, "running"), f"{name}: {value}"))
+            if value in OPERATION_STATUSES:  # the readings also hold other details, such as the branch name
+                lines.append((line_state_by_status.get(value, "running"), f"{name}: {value}"))
 
         if observation.state is ObservedState.DESIRED:
             lines = lines or [("done", observation.summary)]
@@ -254,7 +254,8 @@ class Neon(Provider):
         return losses.build_destructive_preview(access, call)
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that deletes the preview, unless the preview already existed."""
+        """Return the call that deletes the preview branch, unless it existed before the step."""
+        # `baseline` was observed before the step. It has an "id" reading if it found a branch with that name.
         already_existed = baseline.state is ObservedState.DESIRED or "id" in baseline.readings
         if call.action != PREVIEW_RESTORE.name or already_existed:
             return None

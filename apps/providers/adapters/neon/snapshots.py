@@ -22,7 +22,7 @@ FINALIZE_DELAY_SECONDS = 2.0
 def restore_snapshot(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, branch: Record, branches: list[Record]
 ) -> Outcome:
-    """Create a branch from the snapshot or, if an earlier attempt already did, finalise the restore."""
+    """Restore a snapshot in two attempts: the first creates a branch from it, and the next swaps it in for `branch`."""
     name_suffix = f"-from-{progress.get_step_suffix(attempt)}"
     if snapshot_branch := progress.find_by_name_suffix(branches, name_suffix):
         return _finalize_restore(access, attempt, branch, snapshot_branch)
@@ -41,6 +41,7 @@ def restore_snapshot(
     operation = f"create a branch from snapshot {format_snapshot(snapshot)}"
     message = f"Neon is creating {name} from the snapshot. The next attempt replaces {branch['name']} with that branch."
     error_text = API.extract_error_text(access, response)
+    # The response must contain a branch, whose ID is not known in advance.
     outcome = outcomes.classify_response(response, operation, error_text, message, expected_resource=("branch", ""))
     if outcome.kind is not OutcomeKind.SUCCEEDED:
         return outcome
@@ -97,6 +98,7 @@ def _format_taken_at(snapshot: Record) -> str:
 def _finalize_restore(
     access: ConnectionConfig, attempt: AttemptContext, branch: Record, snapshot_branch: Record
 ) -> Outcome:
+    """Replace `branch` with the branch created from the snapshot. Neon keeps the old state under a new name."""
     preserved_name = progress.build_preserved_name(branch, attempt)
     path = f"{client.branch_path(access, snapshot_branch)}/finalize_restore"
     response = API.mutate(access, attempt, "POST", path, body={"name": preserved_name})
@@ -104,6 +106,12 @@ def _finalize_restore(
         f"Neon is replacing {branch['name']} with the snapshot. The previous state is preserved as {preserved_name}."
     )
     operation = f"replace {branch['name']} with the snapshot"
+    # The response has no resource ID, so its list of operations confirms the change. `kept` is stored as evidence.
     return outcomes.classify_response(
-        response, operation, API.extract_error_text(access, response), message, ("operations", ""), kept=preserved_name
+        response,
+        operation,
+        API.extract_error_text(access, response),
+        message,
+        expected_resource=("operations", ""),
+        kept=preserved_name,
     )

@@ -102,10 +102,10 @@ class Netlify(HostingProvider[Site]):
                 break
         return [
             DiscoveredResource(
-                sanitise_text(site["name"]),
-                {"site_id": site["id"]},
-                sanitise_url(site.get("ssl_url")),
-                sanitise_text(site.get("account_name")),
+                name=sanitise_text(site["name"]),
+                settings={"site_id": site["id"]},
+                url=sanitise_url(site.get("ssl_url")),
+                qualifier=sanitise_text(site.get("account_name")),
             )
             for site in sites
         ]
@@ -136,7 +136,7 @@ class Netlify(HostingProvider[Site]):
         )
 
     def review(self, access: ConnectionConfig, state: HostState[Site], goal: Goal) -> ResolvedParameters:
-        """Warn about a build in progress, and about the effect of the lock on pipelines."""
+        """Warn about a build in progress and, if the deploy will be locked (`goal.hold`), the effect on pipelines."""
         notes = []
         if state.resource.is_building:
             effect = "The lock keeps it from being published." if goal.hold else f"It will replace {goal.label}."
@@ -153,10 +153,11 @@ class Netlify(HostingProvider[Site]):
         return findings
 
     def switch(self, access: ConnectionConfig, state: HostState[Site], goal: Goal, changes: ChangeSender) -> None:
-        """Publish the deploy, then lock or unlock it.
+        """Publish the deploy, then lock it if `goal.hold` is set, or else clear any lock.
 
-        Locking publishes the deploy again if a build finished between the two requests. Netlify does not document
-        whether a lock moves to a restored deploy, so after a restore it is set or cleared in either case.
+        A lock (`state.is_held`) stops new builds from being published. Locking also republishes the deploy, in case a
+        build finished between the two requests. Netlify does not document whether an existing lock moves to the newly
+        published deploy, so the lock is always set or cleared explicitly after publishing.
         """
         deploy_id = quote_path_segment(goal.reference, "a deploy ID")
 

@@ -90,8 +90,7 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
 def find_incident_by_key(access: ConnectionConfig, key: str) -> object:
     """Return the incident with this key, preferring open, then most recent, or None. Raises ProviderError.
 
-    An incident created by an event may have no key. Its alerts' keys are then matched, as PagerDuty's documentation of
-    `incident_key` describes.
+    An incident created through the Events API may have no key of its own, so the keys of its alerts are checked too.
     """
     query: Query = {"incident_key": key, "limit": 100, "date_range": "all"}
     incidents = _require_list(get_json(access, "/incidents", query, "The incident list"), "incidents")

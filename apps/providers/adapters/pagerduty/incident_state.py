@@ -56,10 +56,11 @@ def observe_status(access: ConnectionConfig, call: ActionCall) -> Observation:
 
 def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Set the incident's status with one write request. Never reopens a resolved incident."""
-    key = call.parameters.get("key")
+    key = call.parameters.get("key")  # a deduplication key, as an alternative to the incident's ID
     if key and has_credential(access, "routing_key"):
         return page.send_event(access, attempt, call.action, key)  # a no-op unless the incident is open
 
+    # The incident must be read to find its ID from a key, or to check that acknowledging it will not reopen it.
     if key or call.action == "acknowledge":
         incident = _fetch_incident(access, call)
     else:  # resolving by ID works even if the incident cannot be read

@@ -31,7 +31,10 @@ def append_marker(text: str, attempt: AttemptContext) -> str:
 
 
 def observe_note_or_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
-    """Observe whether our note or responder request exists. Raises ProviderError if it cannot be read."""
+    """Observe whether the attempt's note or responder request exists, by the unique marker in its text.
+
+    Raises ProviderError if it cannot be read.
+    """
     incident_id = call.parameters["incident"]
     if call.action == "note":
         noun = "note"
@@ -60,9 +63,12 @@ def send_status_update(access: ConnectionConfig, call: ActionCall, attempt: Atte
     if subject := call.parameters.get("subject"):
         body["subject"] = subject
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/status_updates", body=body)
-    success_verb = "sent a status update for"
     return outcomes.classify_incident_write(
-        response, REST_API.extract_error_text(access, response), ("status_update", "id"), success_verb, incident_id
+        response,
+        REST_API.extract_error_text(access, response),
+        confirmation_path=("status_update", "id"),
+        success_verb="sent a status update for",
+        incident_id=incident_id,
     )
 
 
@@ -82,13 +88,12 @@ def request_responders(access: ConnectionConfig, call: ActionCall, attempt: Atte
     message = append_marker(call.parameters["message"], attempt)
     body = {"requester_id": requester_id, "message": message, "responder_request_targets": targets}
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/responder_requests", body=body)
-    success_verb = "requested responders for"
     return outcomes.classify_incident_write(
         response,
         REST_API.extract_error_text(access, response),
-        ("responder_request", "requested_at"),
-        success_verb,
-        incident_id,
+        confirmation_path=("responder_request", "requested_at"),
+        success_verb="requested responders for",
+        incident_id=incident_id,
     )
 
 

@@ -25,8 +25,9 @@ class PagerDutyHook(WebhookScheme):
     """V3 webhook events. Delivery order is not guaranteed; `occurred_at` orders them."""
 
     def completed(self, payload: Mapping[str, Any], access: Callable[[], ConnectionConfig]) -> Mapping[str, object]:
-        """Look up who triggered a firing incident, and add the client name if it was the portal.
+        """Return the payload, marked with the portal's client name if the portal itself triggered the incident.
 
+        The mark stops the portal from treating its own page as a new alert.
         If the lookup fails, the incident is treated as external: a duplicate page is better than a missed one.
         """
         event_type = clean_text(get_at_path(payload, ("event", "event_type")))
@@ -52,7 +53,7 @@ class PagerDutyHook(WebhookScheme):
         """Return an alert for a triggered, reopened or resolved incident."""
         event_type = get_at_path(payload, ("event", "event_type"))
         occurred_at = get_at_path(payload, ("event", "occurred_at"))
-        fires = FIRING_BY_EVENT_TYPE.get(clean_text(event_type))
+        fires = FIRING_BY_EVENT_TYPE.get(clean_text(event_type))  # None for event types that are ignored
         incident = get_at_path(payload, ("event", "data"))
         if fires is None or _is_portal_event(payload):
             return ()
