@@ -37,7 +37,7 @@ def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: st
         if response.status == 201:
             return f"The portal requested approval in LaunchDarkly. {_describe_request(response.json())}"
     except ProviderError:
-        pass  # best effort: the original rejection is still reported
+        pass  # best effort: the caller still reports that the flag change needs approval
     return status_text
 
 
@@ -47,7 +47,7 @@ def describe_open_request(access: ConnectionConfig, flag: str, instruction_kind:
         response = API.read(access, f"{_get_flag_environment_path(access, flag)}/approval-requests")
         items = dig(response.json(), "items") if response.ok else None
     except ProviderError:
-        return ""  # best effort: the original rejection is still reported
+        return ""  # best effort: the caller still reports that the flag change needs approval
     if not isinstance(items, list):
         return ""
     open_requests = [

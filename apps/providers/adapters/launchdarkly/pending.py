@@ -37,7 +37,7 @@ def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -
     path = f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
     response = API.read(access, f"{path}/scheduled-changes")
     if not response.ok:
-        return []
+        return []  # some LaunchDarkly plans do not support scheduled changes
 
     own_effect = "turn on" if turn_on else "turn off"
     warnings = []

@@ -38,7 +38,7 @@ def _check_environment(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_via_flag_list(access: ConnectionConfig, project: str, environment: str) -> list[Finding]:
-    """Fall back to the flag list when the environment endpoint returns 404."""
+    """Check that the environment exists by listing one of its flags. Used if the environment endpoint returns 404."""
     query: dict[str, str | int | None] = {"env": environment, "filter": f"filterEnv:{environment}", "limit": 1}
     response: Response = API.read(access, f"/api/v2/flags/{project}", query)
     if response.status == 404:

@@ -181,7 +181,7 @@ class LaunchDarkly(Provider):
         all_match = all(is_on == turn_on for is_on in states.values())
         observed_state = ObservedState.DESIRED if all_match else ObservedState.OTHER
         summary = "; ".join(f"{flag} is {'on' if is_on else 'off'}" for flag, is_on in states.items())
-        return Observation(observed_state, f"In {environment}: {summary}.", states, readings)
+        return Observation(observed_state, f"In {environment}: {summary}.", identity=states, readings=readings)
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -211,6 +211,7 @@ class LaunchDarkly(Provider):
             return outcomes.build_toggle_outcome(response, flag, environment, turn_on)
 
         state_name = "on" if turn_on else "off"
+        # `build_failure` calls this only if LaunchDarkly requires approval for the change.
         request_approval = partial(approvals.request_approval, access, attempt, flag, instruction_kind)
         return outcomes.build_failure(
             access, response, flag, f"turn {flag} {state_name}", f"turned {state_name}", request_approval
@@ -220,9 +221,13 @@ class LaunchDarkly(Provider):
         """Return the call that restores the flags changed by this one, or None."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.build_inverse(call, baseline)
+        # `baseline.identity` maps each flag to whether it was on before the call. Flags that already matched stay.
         opposite_state = not _is_turning_on(call)
         changed_flags = [flag for flag in _get_flag_keys(call) if baseline.identity.get(flag) is opposite_state]
-        return ActionCall(self.action(call.action).inverse, {"flags": changed_flags}) if changed_flags else None
+        if not changed_flags:
+            return None
+        inverse_action = self.action(call.action).inverse
+        return ActionCall(inverse_action, {"flags": changed_flags})
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about the limits and side effects of a flag change."""

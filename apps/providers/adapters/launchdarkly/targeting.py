@@ -112,7 +112,7 @@ def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Write the target version's settings in one atomic request."""
+    """Restore a flag's targeting to an earlier version, in one atomic request."""
     flag = call.parameters["flag"]
     target = _resolve_target(access, call)
     environment = get_environment_key(access)
@@ -130,7 +130,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
     operation = f"restore {flag} to version {target.version}"
     if not response.ok:
-        describe_approval = partial(approvals.describe_open_request, access, flag, instruction_kind="")  # any kind
+        # If LaunchDarkly requires approval, describe any open approval request. An empty kind matches all of them.
+        describe_approval = partial(approvals.describe_open_request, access, flag, instruction_kind="")
         return outcomes.build_failure(
             access, response, flag, operation, f"restored to version {target.version}", describe_approval
         )
@@ -144,9 +145,10 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that restores the baseline version, or None."""
+    """Return the call that restores the version from before `call`, or None if that is unknown or nothing changes."""
     version = baseline.identity.get("version")
-    if baseline.state is not ObservedState.OTHER or not isinstance(version, int):
+    differed_from_target = baseline.state is ObservedState.OTHER
+    if not differed_from_target or not isinstance(version, int):
         return None
     return ActionCall(RESTORE_TARGETING.name, {"flag": call.parameters["flag"], "version": version})
 

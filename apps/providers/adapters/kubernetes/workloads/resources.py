@@ -110,7 +110,7 @@ class Workload:
 
     @property
     def is_observed(self) -> bool:
-        """Whether the controller has observed the latest generation."""
+        """Whether the controller has observed the latest generation, including that of a referenced Deployment."""
         if not self._has_observed(self, "observedGeneration"):
             return False
         return self.template_source is None or self._has_observed(self.template_source, "workloadObservedGeneration")
@@ -144,6 +144,7 @@ class Workload:
     @property
     def selector(self) -> str:
         """The label selector for its pods and revisions, in query syntax."""
+        # An Argo Rollout without a selector uses that of the Deployment that holds its template.
         selector = dig(self.body, "spec", "selector") or dig(self.template_owner.body, "spec", "selector") or {}
         labels = selector.get("matchLabels") or {}
         expressions = selector.get("matchExpressions") or []
@@ -173,7 +174,9 @@ def fetch_by_ref(access: ConnectionConfig, ref: WorkloadRef) -> Workload:
         raise client.API.build_read_error(
             client.resolve_config(access), response, f"{ref} in namespace {ref.namespace}"
         )
-    return Workload(ref, body, _fetch_template_source(access, ref, dig(body, "spec", "workloadRef")))
+    # An Argo Rollout can take its pod template from a Deployment.
+    template_source = _fetch_template_source(access, ref, dig(body, "spec", "workloadRef"))
+    return Workload(ref, body, template_source)
 
 
 def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_ref: object) -> Workload | None:

@@ -112,11 +112,13 @@ def find_current(workload: Workload, history: Iterable[Revision]) -> Revision | 
 
 
 def get_spec_fingerprint(workload: Workload, history: Iterable[Revision]) -> str:
-    """Return the fingerprint of the workload's spec, or "" until Argo Rollouts has observed the change."""
+    """Return the hash of the pod template in the workload's spec, or "" until Argo Rollouts has observed a change."""
     current = find_current(workload, history)
-    if current is None:
-        return "" if workload.ref.kind is ROLLOUT else compute_fingerprint(workload.template)
-    return current.fingerprint
+    if current is not None:
+        return current.fingerprint
+    if workload.ref.kind is ROLLOUT:
+        return ""  # its template lacks Kubernetes' defaults, so its hash would match no revision
+    return compute_fingerprint(workload.template)
 
 
 def resolve(reference: object, history: Sequence[Revision]) -> Revision:
@@ -154,7 +156,10 @@ def compute_fingerprint(template: object) -> str:
 
 
 def normalise_template(template: object) -> dict[str, Any]:
-    """Return a pod template without hash labels, restart annotations, the portal's digest pin and empty values."""
+    """Return a pod template in a form for comparison, without the parts that vary between rollouts of the same content.
+
+    Those are hash labels, restart annotations, nulls, and any image digest that the portal added during a rollback.
+    """
     without_nulls = _strip_nulls(template or {})  # a deep copy, so it is safe to modify
     cleaned = images.unpin(without_nulls)
     cleaned.pop("$patch", None)  # a merge directive in ControllerRevisions
@@ -170,7 +175,7 @@ def normalise_template(template: object) -> dict[str, Any]:
 
 
 def _merge_duplicates(latest_first: Iterable[Revision]) -> list[Revision]:
-    """Merge revisions that have the same content."""
+    """Merge revisions with the same pod template, adding up their pod counts and keeping the oldest's creation time."""
     by_fingerprint: dict[str, Revision] = {}
     for revision in latest_first:
         newer = by_fingerprint.get(revision.fingerprint)
@@ -216,6 +221,7 @@ def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> Se
 
 
 def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Revision:
+    """Convert a ReplicaSet. `annotation` is the name of the annotation that holds its revision number."""
     annotations = dig(replica_set, "metadata", "annotations") or {}
     current_number = annotations.get(annotation, "")
     former_numbers = str(annotations.get(f"{annotation}-history", "")).split(",")
@@ -234,10 +240,13 @@ def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Re
 def _parse_controller_revision(
     controller_revision: Mapping[str, object], workload: Workload, pods: Sequence[Mapping[str, object]]
 ) -> Revision:
+    """Convert a StatefulSet's or DaemonSet's ControllerRevision, and count the pods that run it."""
     name = str(dig(controller_revision, "metadata", "name"))
     current_number = dig(controller_revision, "revision")
     numbers = {current_number} if isinstance(current_number, int) else set()
+    # A rollback renumbers a revision, so add its former numbers, which the portal saves in an annotation.
     numbers.update(_get_saved_numbers(workload, name))
+    # A revision's name ends with the hash with which its pods are labelled.
     revision_pods = [pod for pod in pods if _get_revision_hash(pod) and name.endswith(_get_revision_hash(pod))]
     return Revision(
         numbers=tuple(numbers),
@@ -251,6 +260,7 @@ def _parse_controller_revision(
 
 
 def _get_saved_numbers(workload: Workload, name: str) -> list[int]:
+    """Return the former numbers of the ControllerRevision `name`, which rollbacks save in a JSON annotation."""
     try:
         saved = dig(json.loads(workload.annotations.get(SAVED_NUMBERS_ANNOTATION, "{}")), name)
     except ValueError:
@@ -268,6 +278,7 @@ def owns_pod(pod: Mapping[str, object], revision: Revision | None) -> bool:
         return False
     labels = dig(pod, "metadata", "labels") or {}
     pod_hashes = tuple(str(labels[name]) for name in HASH_LABELS if labels.get(name))
+    # The name of a ReplicaSet or ControllerRevision ends with the hash with which its pods are labelled.
     return any(name.endswith(pod_hashes) for name in revision.names)
 
 

@@ -66,7 +66,10 @@ class BaselineRevision:
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Describe the target revision and pin its fingerprint. Raises ProviderError if it was pruned."""
+    """Return the plan's notes on the target revision, with parameters that fix its template hash and image digest.
+
+    Raises ProviderError if the revision was pruned.
+    """
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     target = resolve_target(workload, call, history)
@@ -101,25 +104,28 @@ def _describe_strategy_effects(
     notes = []
     if current and current is not target and argo_rollouts.is_in_progress(workload):
         notes.append(("ok", f"This step aborts the in-progress rollout of revision {current.reference}."))
-    if not argo_rollouts.is_stable(workload, target.names):
+    if not argo_rollouts.is_stable(workload, target.names):  # the target is not the last fully promoted revision
+        # Skipping the strategy is expected in a rollback, but deserves a warning when rolling forward.
         level = "warning" if call.action == PROMOTE.name else "ok"
         notes.append((level, "The rollout strategy's steps, pauses and analyses are skipped."))
     return notes
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-    """Report which revision is in the workload's spec. Pod readiness is left to `verify`.
+    """Report whether the workload's spec has the target revision. Pod readiness is left to `verify`.
 
-    The desired state is not reached while the rollout is paused. A change in progress needs another request, and does
-    not count as drift.
+    The state is DESIRED only if nothing blocks the rollout. `in_progress` marks an unfinished change, so that the
+    engine does not mistake it for an outside change. `identity` has the values that it compares to detect those.
     """
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     current = revisions.find_current(workload, history)
     target = resolve_target(workload, call, history)
 
-    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)  # "" until the controller sees a change
+    # The fingerprint is a hash of the pod template. It is "" until Argo Rollouts has observed a change.
+    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
     spec_matches = spec_fingerprint == target.fingerprint and digests.is_pin_applied(call, workload)
+    # Even with the right spec, another request may be needed, such as deleting a failing pod.
     pending_reason = _get_pending_reason(access, workload, target) if spec_matches else ""
     in_progress = bool(pending_reason) or not spec_fingerprint
     blocker = pending_reason
@@ -147,10 +153,10 @@ def _get_pending_reason(access: ConnectionConfig, workload: Workload, target: Re
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Patch the revision's template into the workload, provided the workload is unchanged since it was read.
+    """Patch the target revision's pod template into the workload, or unblock its rollout if that is already done.
 
-    An Argo Rollout's release in progress is aborted first. Its steps can be skipped only by a later request, once
-    the controller has observed the new template.
+    An Argo Rollout takes two calls. The first aborts any release in progress and patches the template. The second,
+    once the controller has observed that, promotes it past the strategy's remaining steps.
     """
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
@@ -159,7 +165,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     spec_matches = spec_fingerprint == target.fingerprint and digests.is_pin_applied(call, workload)
     patch_template = partial(_patch_template, access, call, attempt, workload, target, history)
     if not spec_matches:
-        abort_release = partial(argo_rollouts.abort, access, attempt, workload)
+        abort_release = partial(argo_rollouts.abort, access, attempt, workload)  # only affects an Argo Rollout
         return outcomes.run_in_sequence(abort_release, patch_template)
 
     # The template is already in place, so remove whatever keeps it from rolling out.
@@ -180,10 +186,10 @@ def _patch_template(
 ) -> Outcome:
     """Write the target's pod template. Ask for another attempt if the rollout needs a further request."""
     image = images.get_main_image(target.template, workload.ref.name)
-    template = images.pin(target.template, image, digests.get_pin(call))
+    template = images.pin(target.template, image, digests.get_pin(call))  # by digest, if the call specifies one
     annotations = _build_annotations(workload, target, history)
     operations = _build_patch(workload, template, annotations)
-    owner = workload.template_owner
+    owner = workload.template_owner  # the workload itself, or the Deployment that an Argo Rollout refers to
     response, warning = field_ownership.patch(access, attempt, owner.ref.path, owner.body, operations)
     if not response.ok:
         return outcomes.build_failure(access, response, f"set {workload.ref} to revision {target.reference}")
@@ -204,7 +210,8 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     history = revisions.list_revisions(access, workload)
     target = resolve_target(workload, call, history)
     spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
-    has_other_template = spec_fingerprint not in ("", target.fingerprint)  # "" means not yet observed
+    # The fingerprint is a hash of the pod template. It is "" until Argo Rollouts has observed a change.
+    has_other_template = spec_fingerprint not in ("", target.fingerprint)
     if has_other_template or not digests.is_pin_applied(call, workload):
         return rollout.build_drift_violation(workload, f"revision {target.reference}")
     image = describe_image(target, workload)
@@ -213,20 +220,26 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that restores the previous revision, or None if it is unknown or the call changes nothing."""
+    """Return the call that undoes `call` by restoring the revision observed before it (`baseline`).
+
+    Returns None if that revision is unknown, or if `call` changes neither the pod template nor the image digest.
+    """
     previous = BaselineRevision.from_observation(baseline)
     if not previous.reference:
         return None
-    pinned_digest = digests.get_pin(call)
+    pinned_digest = digests.get_pin(call)  # the digest that the call writes into the template, if any
     changes_template = previous.fingerprint != call.parameters.get("template")
     changes_digest = bool(pinned_digest and previous.digest) and pinned_digest != previous.digest
     if not changes_template and not changes_digest:
         return None
+
+    # "deployment" is the revision number, and "template" the hash of its pod template.
     parameters: dict[str, object] = {"deployment": previous.reference, "template": previous.fingerprint}
     if previous.digest:
         parameters[IMAGE_DIGEST.name] = previous.digest
+        # Write the old digest into the template if this call wrote one, or if the template had one before.
         parameters[PIN_DIGEST.name] = bool(pinned_digest) or previous.is_pinned
-    if created_objects := call.parameters.get(UNDO_DELETES.name):
+    if created_objects := call.parameters.get(UNDO_DELETES.name):  # Helm objects that the undo must delete
         parameters[DELETES.name] = created_objects
     return ActionCall(INVERSE_ACTIONS[call.action], parameters)
 
@@ -236,14 +249,17 @@ def describe_image(revision: Revision, workload: Workload) -> str:
 
 
 def resolve_target(workload: Workload, call: ActionCall, history: list[Revision]) -> Revision:
-    """Return the approved revision, by identity if the call has one. Raises ProviderError if it is gone."""
+    """Return the approved revision. Raises ProviderError if it is gone or its pod template has changed.
+
+    The "deployment" parameter is a revision number, which can be reused, so an immutable ID takes precedence.
+    """
     if immutable_id := call.parameters.get(IMMUTABLE_ID.name):
         target = revisions.find_by_immutable_id(immutable_id, workload, history)
         if target is None:
             raise revisions.RevisionGoneError(call.parameters["deployment"], workload.ref)
     else:
         target = revisions.resolve(call.parameters["deployment"], history)
-    approved_fingerprint = call.parameters.get("template")
+    approved_fingerprint = call.parameters.get("template")  # a hash of the pod template
     if approved_fingerprint and approved_fingerprint != target.fingerprint:
         raise ProviderError(
             f"Revision {target.reference} of {workload.ref} has changed since it was approved and now uses "
@@ -254,24 +270,26 @@ def resolve_target(workload: Workload, call: ActionCall, history: list[Revision]
 
 
 def _build_patch(workload: Workload, template: object, annotations: Mapping[str, str | None]) -> list[PatchOperation]:
-    """Return the JSON Patch, with `test` preconditions on the UID and the current template."""
+    """Return the JSON Patch that sets the pod template, unless the object or its template changed since the read."""
+    owner = workload.template_owner  # the workload itself, or the Deployment that an Argo Rollout refers to
     operations: list[PatchOperation] = [
-        {"op": "test", "path": "/metadata/uid", "value": workload.template_owner.uid},
+        {"op": "test", "path": "/metadata/uid", "value": owner.uid},
         {"op": "test", "path": "/spec/template", "value": workload.template},
         {"op": "replace", "path": "/spec/template", "value": template},
     ]
-    if workload.paused and workload.template_owner is workload:
+    if workload.paused and owner is workload:  # otherwise this patch goes to another object than the paused one
         operations.append({"op": "replace", "path": "/spec/paused", "value": False})
-    last_applied = field_ownership.build_last_applied(workload.template_owner.body, ("spec", "template"), template)
-    return operations + client.build_annotation_patch(
-        workload.template_owner.annotations, {**annotations, **last_applied}
-    )
+    # Update kubectl's last-applied annotation too, so that the next `kubectl apply` can remove what this restores.
+    last_applied = field_ownership.build_last_applied(owner.body, ("spec", "template"), template)
+    annotation_operations = client.build_annotation_patch(owner.annotations, {**annotations, **last_applied})
+    return operations + annotation_operations
 
 
 def _build_annotations(workload: Workload, target: Revision, history: list[Revision]) -> dict[str, str | None]:
     """Return the annotations to write with the template: the change cause, or the revision numbers to preserve."""
-    if workload.ref.kind in revisions.REVISION_ANNOTATIONS:
-        return {revisions.CHANGE_CAUSE_ANNOTATION: target.cause or None}
+    if workload.ref.kind in revisions.REVISION_ANNOTATIONS:  # Deployments and Rollouts track former numbers themselves
+        return {revisions.CHANGE_CAUSE_ANNOTATION: target.cause or None}  # None removes the annotation
+    # StatefulSets and DaemonSets forget a revision's old number when a rollback renumbers it.
     return {revisions.SAVED_NUMBERS_ANNOTATION: revisions.serialize_numbers(history)}
 
 

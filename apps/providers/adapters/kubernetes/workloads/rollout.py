@@ -83,6 +83,7 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
     readings = [("running", headline)]
     readings += [("failed", error) for error in errors]
     message = f"{headline} {errors[0]}" if errors else headline
+    # Until the controller has observed the latest change, a deadline error belongs to the previous rollout.
     timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
     status = VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET
     return Verification(status, message, tuple(readings))

@@ -31,7 +31,7 @@ from rollback_portal.sdk.outcomes import dig, rejected_outcome
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-    """Report how many pods of the revision remain. A pruned revision has none."""
+    """Report whether the superseded revision's pods are gone (DESIRED). A pruned revision has none."""
     workload = fetch_workload(access)
     revision = find_revision(access, workload, call)
     pod_count = len(_list_revision_pods(access, workload, revision, call))
@@ -49,7 +49,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     """Delete the revision's pods gracefully. Rejected if it is the workload's current revision."""
     workload = fetch_workload(access)
     revision = find_revision(access, workload, call)
-    # The current revision has stale pods only if a rollback kept it and pinned another image digest.
+    # A rollback can keep the revision and only pin another image digest. Then its pods with the old digest are stale.
     if revision and _is_in_spec(workload, revision) and not _get_replaced_digest(workload, revision, call):
         message = (
             f"{workload.ref} is still set to revision {revision.reference}, so its pods would be recreated. "
@@ -66,6 +66,7 @@ def list_blocking_pods(
     access: ConnectionConfig, workload: Workload, target: Revision
 ) -> Sequence[Mapping[str, object]]:
     """Return the broken pods that block a StatefulSet from moving to `target`. Raises ProviderError."""
+    # Only a StatefulSet that replaces pods in order waits for a broken old pod to become ready.
     if workload.ref.kind is not STATEFUL_SET or dig(workload.body, "spec", "podManagementPolicy") == "Parallel":
         return []
     pods = [pod for pod in list_pods(access, workload) if not dig(pod, "metadata", "deletionTimestamp")]
@@ -125,7 +126,10 @@ def _is_in_spec(workload: Workload, revision: Revision) -> bool:
 
 
 def _get_replaced_digest(workload: Workload, revision: Revision, call: ActionCall) -> str:
-    """Return the call's digest if a rollback kept the revision and pinned another digest, otherwise ""."""
+    """Return the image digest that a rollback replaced within the current revision, or "" if it replaced none.
+
+    That is the call's digest, if the workload still uses `revision` but its template now names another digest.
+    """
     digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
     pinned_digest = images.get_pinned_digest(workload.template)
     pins_other_digest = bool(pinned_digest) and pinned_digest != digest
