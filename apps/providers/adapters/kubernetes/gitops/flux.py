@@ -164,6 +164,7 @@ class ExcludedWorkload(HoldTarget):
         return {"metadata": {"annotations": {self.owner.kind.exclusion: None}}}
 
     def read_git_state(self, access: ConnectionConfig) -> GitState:
+        """Return what Flux would deploy to this workload: its source's latest revision, else the last one it tried."""
         owner = self.owner.fetch_if_readable(access)
         if owner and self.owner.kind is HELM_RELEASE:
             return _read_helm_release_state(access, owner)
@@ -179,6 +180,7 @@ class ExcludedWorkload(HoldTarget):
         return _get_attempted_revision(self.owner.fetch_if_readable(access))
 
     def list_resume_refusals(self, access: ConnectionConfig) -> list[str]:
+        """Return why Flux could not be made to sync this workload again, if there is a reason."""
         owner = self.owner.fetch_if_readable(access)
         path = self.owner.get_path(owner)
         if owner is None or not may_patch(access, path):
@@ -188,9 +190,9 @@ class ExcludedWorkload(HoldTarget):
         return []
 
     def request_sync(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
-        """Remove the exclusion and request a reconciliation, like `flux reconcile`.
+        """Remove the annotation that makes Flux skip the workload, and request a sync, like `flux reconcile`.
 
-        The hold itself is released afterwards, so an interrupted attempt is repeated.
+        The caller removes the portal's own hold annotations only afterwards, so an interrupted attempt is repeated.
         """
         path = self.owner.get_path(self.owner.fetch(access))
 
@@ -230,10 +232,10 @@ def get_owner(resource: dict[str, object], kind: FluxKind, default_namespace: st
 
 
 def _read_helm_release_state(access: ConnectionConfig, body: dict[str, Any]) -> GitState:
-    """Identify what a HelmRelease deploys by its chart's artifact and its spec, which contains the values."""
+    """Return what a HelmRelease would deploy. Its revision combines the fetched chart and a hash of its spec."""
     spec = body["spec"]
     namespace = body["metadata"]["namespace"]
-    helm_chart = str(dig(body, "status", "helmChart") or "")
+    helm_chart = str(dig(body, "status", "helmChart") or "")  # "namespace/name" of the HelmChart that Flux created
     chart_namespace, _, chart_name = helm_chart.partition("/")
     chart_ref = spec.get("chartRef") or {"kind": "HelmChart", "namespace": chart_namespace, "name": chart_name}
     artifact = _read_artifact_revision(access, chart_ref, namespace)
@@ -251,6 +253,7 @@ def _read_helm_release_state(access: ConnectionConfig, body: dict[str, Any]) -> 
         commit = _get_attempted_revision(owner.fetch_if_readable(access))
         if commit:
             description += f" (revision {_shorten(commit)})"
+    # Values from a ConfigMap or a Secret can change without changing the revision.
     return GitState(revision, description, has_hidden_inputs=bool(spec.get("valuesFrom")))
 
 

@@ -120,19 +120,23 @@ class HoldTarget(ABC):
 
     @property
     def holds(self) -> dict[str, dict[str, Any]]:
-        """The stored holds by holder. A missing or damaged list counts as one unnamed hold."""
-        if not self.saved_setting:
+        """The workloads (holders) that keep the controller suspended, with their details, from its annotations."""
+        if not self.saved_setting:  # the portal stores this annotation whenever it suspends a controller
             return {}
         annotation = self.annotations.get(HOLDS_ANNOTATION + self.annotation_suffix, "")
         stored = parse_json_object(annotation)
         valid_holds = {holder: hold for holder, hold in stored.items() if isinstance(hold, dict)}
-        if not valid_holds:
+        if not valid_holds:  # the list is missing or damaged, so the holder is unknown
             return {UNNAMED_HOLDER: {}}
         return valid_holds
 
     @property
     def own_holds(self) -> dict[str, dict[str, Any]]:
-        """The holds that this connection releases. An unnamed hold belongs to any workload without a named one."""
+        """The holds (claims that keep the controller suspended) of this connection's workloads, by workload.
+
+        Earlier versions stored a hold without its workload. It belongs to any workload that has no hold of its own
+        and is not in its "excludes" list.
+        """
         holds = self.holds
         excluded = dig(holds, UNNAMED_HOLDER, "excludes") or ()
         own_holds = {}
@@ -150,7 +154,7 @@ class HoldTarget(ABC):
 
     @property
     def needs_hold(self) -> bool:
-        """Whether a rollback has yet to suspend the controller, or to add its hold."""
+        """Whether the controller has yet to be suspended, or to record that this connection's workloads need that."""
         if self.is_active:
             return True
         return self.is_suspended_by_portal and any(holder not in self.holds for holder in self.holders)
@@ -176,7 +180,7 @@ class HoldTarget(ABC):
         return None
 
     def is_rolled_back_revision(self, git_state: GitState) -> bool | None:
-        """Return whether Git still has a revision that this connection rolled back, or None if unknown."""
+        """Return whether resuming would deploy a Git revision that this connection rolled back, or None if unknown."""
         if not git_state.revision:
             return None
         rolled_back_revisions = [hold.get("revision") for hold in self.own_holds.values()]
@@ -196,27 +200,32 @@ class HoldTarget(ABC):
         return replace(self, body=client.get_json(access, self.path))
 
     def acquire(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
-        """Add this connection's holds, suspend the controller and stop its sync. Return None if all that is done."""
+        """Suspend the controller, stop any running sync, and record a hold for each of this connection's workloads.
+
+        It stays suspended until all holds are released. Returns None if there is nothing to do.
+        """
         termination = self.build_sync_termination()
         if not self.needs_hold:
             if not termination:
                 return None
             return self.write(access, attempt, termination, "suspend", f"Asked {self.title} to stop its sync.")
 
+        # If it is already suspended, keep the sync setting that was saved then, which resuming restores.
         suspension = self.build_suspension() if self.is_active else Suspension(patch={}, setting=self.saved_setting)
         holds = self._get_retained_holds()
-        revision = self.read_deployed_revision(access)
+        revision = self.read_deployed_revision(access)  # to detect later whether Git still has the faulty revision
         for holder in self.holders:
             holds.setdefault(holder, {"revision": revision})
         patch = self._add_hold_annotations(suspension.patch | termination, suspension.setting, holds)
         return self.write(access, attempt, patch, "suspend", f"Suspended {self.title}.")
 
     def _get_retained_holds(self) -> dict[str, dict[str, object]]:
-        """Return the stored holds that remain when this connection adds its own."""
+        """Return the existing holds (claims that keep the controller suspended) to keep when adding new ones."""
         if self.is_active:  # someone resumed the controller, which ended the stored holds
             return {}
         holds = self.holds
-        # Earlier portal versions did not name the holder. Keep such a hold only for other connections' workloads.
+        # Earlier portal versions did not record a hold's workload. Keep such a hold if it may be another connection's,
+        # and exclude this connection's workloads from it, as they now get their own.
         unnamed_hold = holds.pop(UNNAMED_HOLDER, None)
         if unnamed_hold is not None and self.may_hold_other_workloads():
             excluded = unnamed_hold.get("excludes") or ()
@@ -224,7 +233,10 @@ class HoldTarget(ABC):
         return holds
 
     def release(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
-        """Remove this connection's holds, and resume the controller if none is left. Return None if it has none."""
+        """Remove this connection's claims (holds) on the suspended controller, and resume it if no others remain.
+
+        Returns None if the connection has no hold.
+        """
         if not self.own_holds:
             return None
         if others := self.other_holders:
@@ -232,6 +244,7 @@ class HoldTarget(ABC):
             patch = self._add_hold_annotations(patch={}, setting=self.saved_setting, holds=remaining_holds)
             message = f"Released the hold on {self.title}, which stays suspended for {format_holders(others)}."
         else:
+            # If someone has already resumed it, only the annotations need removing.
             resumption = self.build_resumption() if self.is_suspended_by_portal else {}
             patch = self._add_hold_annotations(resumption, setting="", holds={})
             message = f"Resumed {self.title}."
@@ -251,7 +264,10 @@ class HoldTarget(ABC):
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
     def _add_hold_annotations(self, patch: MergePatch, setting: str, holds: Mapping[str, object]) -> MergePatch:
-        """Return the merge patch with `setting` and `holds` stored as annotations. An empty value removes its key."""
+        """Return the merge patch with two annotations added. An empty value removes its annotation.
+
+        `setting` is the controller's sync setting to restore on resuming. `holds` says who keeps it suspended.
+        """
         annotations = dict(dig(patch, "metadata", "annotations") or {})
         annotations[SUSPENDED_ANNOTATION + self.annotation_suffix] = setting or None
         annotations[HOLDS_ANNOTATION + self.annotation_suffix] = json.dumps(holds, sort_keys=True) if holds else None

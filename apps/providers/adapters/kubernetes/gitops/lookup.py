@@ -46,24 +46,25 @@ class Controllers:
         return sorted(self._targets.values(), key=lambda target: -target.depth)
 
     def build_pin(self, reference: str) -> ProductionPin | None:
-        """Return a pin on `reference` if this connection holds a controller, otherwise None."""
+        """Report production as pinned to `reference` if this connection keeps a controller suspended, else None."""
         titles = [target.title for target in self.targets if target.is_suspended_by_portal and target.own_holds]
         reason = f"Suspended until you hand control back to Git: {', '.join(titles)}."
         return ProductionPin(reference, None, reason, suspends_gitops=True) if titles else None
 
     def add_workload(self, workload: Workload) -> None:
-        """Add the controllers of a workload that is rolled back by itself. Raises ProviderError."""
+        """Add the Flux or Argo CD controller that manages a workload. Raises ProviderError."""
         self.workloads.append(workload)
-        template_owner = workload.template_owner
-        holder = get_holder(workload.ref)
+        template_owner = workload.template_owner  # a Rollout may take its pod template from a Deployment
+        holder = get_holder(workload.ref)  # the name under which this workload keeps a controller suspended
         self._warn_about_operator(template_owner)
         if owner := _get_flux_owner(template_owner.body):
+            # Flux is stopped by annotating the workload itself, so that it is excluded from syncing.
             self._add(flux.ExcludedWorkload(template_owner.ref.path, template_owner.body, owner=owner), holder)
         else:
             self._add_application(template_owner.body, holder)
 
     def add_helm_release(self, release: WorkloadRef, objects: Sequence[manifests.Resource]) -> None:
-        """Add the controllers that the labels of a release's workloads and manifests name. Raises ProviderError."""
+        """Add the GitOps controllers that manage a Helm release with these manifests. Raises ProviderError."""
         holder = get_holder(release)
         unique_refs = dict.fromkeys(manifests.get_workload_refs(objects, release))
         for ref in unique_refs:
@@ -76,6 +77,7 @@ class Controllers:
         for workload in self.workloads:
             self._warn_about_operator(workload)
             if flux.get_owner(workload.body, flux.KUSTOMIZATION, release.namespace):
+                # A Kustomization is not suspended for a Helm rollback, so only warn about it.
                 self.warnings += [text for _, text in get_revert_warnings(self.access, workload)]
             else:
                 self._add_application(workload.body, holder)
@@ -121,7 +123,7 @@ class Controllers:
             if existing and holder in existing.holders:
                 return  # avoids a cycle: a root Application often manages itself
             if application.tolerates_suspension_of(resource):
-                return
+                return  # this parent would not resume its child, so it need not be suspended
 
         application = replace(application, managed=(resource,), depth=depth)
         is_new = self._add(application, holder)
@@ -129,7 +131,7 @@ class Controllers:
             self._add_parents(application, holder)
 
     def _add_parents(self, child: HoldTarget, holder: str) -> None:
-        """Add the controller that would resume `child` by applying its manifest from Git."""
+        """Add the controller that manages `child` itself, and would undo its suspension by reapplying it from Git."""
         if not self.include_parents or child.depth >= MAX_PARENT_DEPTH:
             return
         if not child.is_active and not child.saved_setting:  # suspended outside the portal
@@ -140,7 +142,10 @@ class Controllers:
             self._add_application(child.body, holder, child.depth + 1)
 
     def _add(self, target: HoldTarget, holder: str) -> bool:
-        """Add a target, or merge it with the one that another workload led to. Return True if it is new to `holder`."""
+        """Record that the workload `holder` needs this controller suspended. Return True if that is new.
+
+        Several workloads can lead to the same controller, so their entries are merged.
+        """
         existing = self._targets.get(target.key)
         if existing is None:
             existing = replace(target, managed=())  # the merge below adds the managed objects
@@ -179,6 +184,7 @@ def get_holder(ref: WorkloadRef) -> str:
 
 def get_revert_warnings(access: ConnectionConfig, workload: Workload) -> list[tuple[str, str]]:
     """Return a warning if a GitOps controller may revert a step that does not suspend it. Raises ProviderError."""
+    # Such a step changes the workload itself, so ignore any Deployment that supplies its pod template.
     controllers = find_controllers(access, [replace(workload, template_source=None)], include_parents=False)
     titles = [target.title for target in controllers.targets if target.is_active]
     titles += [controller.title for controller in controllers.unreachable]

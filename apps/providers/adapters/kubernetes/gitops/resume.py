@@ -56,8 +56,9 @@ class _ResumeStep:
             return ResolvedParameters(refusals=["No rollback is holding Argo CD or Flux. Use “Roll forward” instead."])
 
         states = [(target, target.read_git_state(access)) for target in reversed(plan.pending)]
+        # For each controller: whether Git still has the rolled-back revision, or None if that is unknown.
         verdicts = [target.is_rolled_back_revision(state) for target, state in states]
-        if all(verdict is True for verdict in verdicts):  # None means unknown
+        if all(verdict is True for verdict in verdicts):
             target, state = states[0]  # the controller closest to the workload
             message = (
                 f"Git still has what was rolled back: {target.title} would deploy {state.description} again. Merge a "
@@ -75,7 +76,7 @@ class _ResumeStep:
         return ResolvedParameters(parameters, notes, risks=_list_risks(states))
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-        """Report whether this connection still has a hold. The sync is left to `verify`."""
+        """Report whether this connection still keeps Argo CD or Flux suspended (a hold). `verify` checks the sync."""
         plan = self._plan(access)
         now = datetime.now(UTC)
         if unreachable := _describe_unreachable(plan.controllers):
@@ -86,10 +87,10 @@ class _ResumeStep:
         return Observation(ObservedState.OTHER, summary, as_of=now, in_progress=_has_started(plan, call))
 
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Release the outermost holds. The next attempt releases their children, once the parents have synced.
+        """Resume one level of GitOps controllers per attempt, from the outermost parent down to the workload's own.
 
-        A parent may carry the fix, such as an image tag in a child's manifest. A child that resumed earlier would
-        deploy the rolled-back release again.
+        Each level waits until its parents have synced, because a parent may carry the fix, such as an image tag in a
+        child's manifest. A child that resumed earlier would deploy the rolled-back release again.
         """
         plan = self._plan(access)
         refusals = _list_refusals(plan) or _list_changes_since_approval(plan, call)
@@ -101,7 +102,7 @@ class _ResumeStep:
             target for target in plan.controllers.targets if target.depth > outermost_depth and target.is_active
         ]
         for parent in resumed_parents:
-            if not _is_approved(parent, call):
+            if not _is_approved(parent, call):  # this step did not resume it, so there is no sync to wait for
                 continue
             sync = parent.verify_sync(access, attempt.run_started_at)
             if sync.status is VerificationStatus.VIOLATED:
@@ -125,7 +126,7 @@ class _ResumeStep:
         """Verify that the controllers have applied Git, and then that the pods are ready. Raises ProviderError."""
         controllers = self.find_controllers(access)
         results = [Verification(VerificationStatus.NOT_YET, text) for text in _describe_unreachable(controllers)]
-        direct_targets = [target for target in controllers.targets if target.depth == 0]
+        direct_targets = [target for target in controllers.targets if target.depth == 0]  # without their parents
         results += [_verify_target(access, attempt, target) for target in direct_targets]
         if all(result.status is VerificationStatus.SATISFIED for result in results):
             # The workloads are read again, because the sync may have finished after they were read.
@@ -179,13 +180,17 @@ def _describe_verdict(is_rolled_back: bool | None) -> str:
 
 
 def _list_risks(states: GitStates) -> list[str]:
-    """Return a risk for approvers to accept, unless a change in Git is known to reach the workload."""
-    # A controller with other holders stays suspended. At depth 0, it manages the workload itself.
+    """Return the risk that resuming redeploys the rolled-back release, unless a change in Git rules that out.
+
+    `states` pairs each controller with what it would deploy, starting with the one that manages the workload.
+    """
+    # A controller stays suspended while other workloads hold it. Depth 0 is the workload's own controller.
     workload_stays_suspended = any(target.other_holders for target, _ in states if target.depth == 0)
     for target, state in states:
         is_known_to_differ = target.is_rolled_back_revision(state) is False
         if not is_known_to_differ:
             continue
+        # The change counts if its controller resumes, or if nothing is deployed to the workload yet anyway.
         if workload_stays_suspended or not target.other_holders:
             return []
     innermost, _ = states[0]
@@ -206,8 +211,8 @@ def _has_started(plan: HoldPlan, call: ActionCall) -> bool:
 
 
 def _list_changes_since_approval(plan: HoldPlan, call: ActionCall) -> list[str]:
-    """Compare Git with the approved revisions. Once a parent has resumed, its children are expected to change."""
-    if _has_started(plan, call):
+    """Return a refusal for each controller whose Git revision differs from the approved one."""
+    if _has_started(plan, call):  # a parent controller has resumed, so its children are expected to change
         return []
     approved = call.parameters.get(GIT_REVISIONS.name) or ()
     states = [(target, target.read_git_state(plan.controllers.access)) for target in plan.pending]
@@ -223,6 +228,7 @@ def _request_sync(access: ConnectionConfig, attempt: AttemptContext, target: Hol
 
 
 def _verify_target(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Verification:
+    """Verify that this connection no longer keeps the controller suspended, and that it has synced if it resumed."""
     if target.own_holds:
         return Verification(VerificationStatus.NOT_YET, f"{target.title} is still held.")
     if others := target.other_holders:

@@ -46,13 +46,13 @@ class HoldPlan:
 
     @property
     def pending(self) -> list[HoldTarget]:
-        """The targets to change, outermost parent first."""
+        """The GitOps controllers that this step has yet to suspend or resume, outermost parent first."""
         if self.suspending:
             return [target for target in self.controllers.targets if target.needs_hold or target.is_syncing]
         return [target for target in self.controllers.targets if target.own_holds]
 
     def list_refusals(self) -> list[str]:
-        """Return why the step cannot run. Raises ProviderError."""
+        """Return a reason for each controller that the step must suspend or resume but cannot. Raises ProviderError."""
         problem = "would revert a rollback and cannot be suspended" if self.suspending else "cannot be resumed"
         refusals = [
             f"{controller.title} {problem}. {controller.reason}"
@@ -67,7 +67,7 @@ class HoldPlan:
         ]
 
     def list_risks(self) -> list[str]:
-        """Return why a hold may not last. Approvers must accept each. Raises ProviderError."""
+        """Return why a controller may not stay suspended. Approvers must accept each. Raises ProviderError."""
         if not self.suspending:
             return []
         risks = [
@@ -77,18 +77,18 @@ class HoldPlan:
             if controller.depth > 0
         ]
         for target in self.controllers.targets:
-            if target.is_active or target.is_suspended_by_portal:
+            if target.is_active or target.is_suspended_by_portal:  # not if someone else has suspended it
                 risks += target.list_risks(self.controllers.access)
         return risks
 
     def list_warnings(self) -> list[str]:
-        """Describe each change with its scope, and each controller that is out of reach."""
+        """Describe each GitOps controller that the step suspends or resumes, and each one that it cannot reach."""
         describe = _describe_hold if self.suspending else describe_release
-        warnings = [describe(target) for target in reversed(self.pending)]
+        warnings = [describe(target) for target in reversed(self.pending)]  # closest to the workload first
         for controller in self.controllers.unreachable:
             if not self.suspending:
                 warnings.append(f"This step does not resume {controller.title}. {controller.reason}")
-            elif controller.depth == 0:  # unreachable parents are reported as risks instead
+            elif controller.depth == 0:  # it manages the workload itself; its parents are reported as risks
                 warnings.append(
                     f"{controller.title} may revert this step within seconds. {controller.reason} Suspend syncing "
                     "there first, or revert the change in Git."
@@ -110,7 +110,7 @@ def with_holds(handler: KubernetesActionHandler, find_controllers: ControllerFin
 
 
 def check(controllers: Controllers) -> list[Finding]:
-    """Return the connection check's findings about the controllers. Raises ProviderError."""
+    """Check whether a rollback could suspend and later resume the GitOps controllers. Raises ProviderError."""
     access = controllers.access
     plan = HoldPlan(controllers, suspending=True)
     findings = [Finding("error", refusal, "rights") for refusal in plan.list_refusals()]
@@ -118,8 +118,9 @@ def check(controllers: Controllers) -> list[Finding]:
     # If the Argo CD namespace is configured, an unreachable controller means that the setting does not work.
     level = "error" if access.settings.get(argo_cd.NAMESPACE_SETTING) else "warning"
     for controller in controllers.unreachable:
-        is_risk_or_refusal = controller.depth > 0 or controller.blocks_rollback
-        if not is_risk_or_refusal:
+        # Unreachable parents (depth > 0) are listed as risks below, and blocking controllers as errors above.
+        is_reported_elsewhere = controller.depth > 0 or controller.blocks_rollback
+        if not is_reported_elsewhere:
             message = f"{controller.title} cannot be reached and may revert a rollback. {controller.reason}"
             findings.append(Finding(level, message, "gitops"))
     findings += [Finding("warning", risk, "gitops") for risk in plan.list_risks()]
@@ -137,6 +138,7 @@ def check(controllers: Controllers) -> list[Finding]:
 
 
 def describe_release(target: HoldTarget) -> str:
+    """Tell approvers whether the controller resumes, or stays suspended for other workloads."""
     if others := target.other_holders:
         return (
             f"This step releases its hold on {target.title}, which stays suspended for {format_holders(others)}. "
@@ -157,7 +159,10 @@ def build_operation(
 
 
 def run_operations(*operations: Operation) -> Outcome:
-    """Run operations in sequence. A failed read after a write is reported as a partial change, and retried."""
+    """Run operations in sequence. Each returns its outcome, or None if it had nothing to send.
+
+    If a read fails after an earlier operation has written, the result is a partial change that can be retried.
+    """
     sent: list[Outcome] = []
 
     def run(operation: Operation) -> Outcome | None:
@@ -182,7 +187,7 @@ def run_operations(*operations: Operation) -> Outcome:
 
 def _describe_hold(target: HoldTarget) -> str:
     """Explain to approvers why and how the step suspends a GitOps controller."""
-    if target.is_active:
+    if target.is_active:  # not suspended yet
         is_parent = target.depth > 0
         cause = "would undo that suspension" if is_parent else "would revert this step"
         text = (
@@ -193,7 +198,7 @@ def _describe_hold(target: HoldTarget) -> str:
             f"{target.title} is already suspended for {format_holders(sorted(target.holds))}. This step adds a hold, "
             f"and syncing resumes when the last one is released. {target.describe_scope()}"
         )
-    else:
+    else:  # already suspended, but a sync is still running
         text = f"{target.title} would revert this step."
     if target.is_syncing:
         text += " A sync is running or retrying; this step terminates it first."
@@ -201,7 +206,10 @@ def _describe_hold(target: HoldTarget) -> str:
 
 
 def _hold(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Outcome | None:
-    """Acquire the hold. Nothing else may change until a terminated sync has stopped, or it could be overwritten."""
+    """Suspend the controller. If it was syncing, return a retry-later outcome, as that sync could undo a rollback.
+
+    Returns None if there was nothing to do.
+    """
     outcome = target.acquire(access, attempt)
     has_failed = outcome is not None and outcome.kind is not OutcomeKind.SUCCEEDED
     if has_failed or not target.is_syncing:
@@ -218,6 +226,7 @@ class _StepWithHolds:
     find_controllers: ControllerFinder
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Plan the wrapped step, and add the warnings, risks and refusals of suspending or resuming GitOps."""
         resolved = self.handler.resolve_parameters(access, call)
         if resolved.refusals:
             return resolved
@@ -245,14 +254,14 @@ class _StepWithHolds:
         return observation
 
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """A rollback acquires its holds first; a roll-forward releases them last."""
+        """Apply the wrapped step. A rollback suspends GitOps controllers first; a roll-forward resumes them last."""
         plan = self._plan(access, call)
         if refusals := plan.list_refusals():
             return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
         operations = plan.list_operations(attempt)
         if not operations:
             return self.handler.apply(access, call, attempt)
-        # Observing also fails if the target revision is gone, before anything is suspended.
+        # Observe first: this raises if the target revision is gone, so that nothing is suspended needlessly.
         observation = self.handler.observe(access, call, attempt)
         if observation.state is ObservedState.DESIRED:
             return run_operations(*operations)

@@ -46,7 +46,7 @@ class GroupAction:
     list_calls: Callable[[ConnectionConfig, ActionCall], MemberCalls]
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Pin the affected members, and collect their notes. Raises ProviderError."""
+        """Store the affected workloads' names in the plan, and collect their notes. Raises ProviderError."""
         try:
             calls = self.list_calls(access, call)
         except MemberSelectionError as error:
@@ -69,7 +69,7 @@ class GroupAction:
             str(member): self.handler.observe(member.access, member_call, attempt) for member, member_call in calls
         }
         names_single_workload = len(calls) == 1 and WORKLOAD.name in call.parameters
-        if names_single_workload:
+        if names_single_workload:  # there is nothing to merge, so keep its own readings
             return next(iter(observations.values()))
 
         merged = group_results.merge_observations(list(observations.values()), {})
@@ -96,11 +96,11 @@ class GroupAction:
         )
 
     def build_inverse(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the single-workload inverse, for only the members that the call changes."""
+        """Return the call that undoes this one, limited to the workloads that it changes, or None."""
         inverse = self.handler.inverse(call, baseline)
         if inverse is None:
             return None
-        changed_members = baseline.readings.get("pending", ())
+        changed_members = baseline.readings.get("pending", ())  # those that were not in the desired state beforehand
         names = ", ".join(changed_members) or call.parameters.get(WORKLOAD.name)
         return replace(inverse, parameters={**inverse.parameters, WORKLOAD.name: names})
 
@@ -138,6 +138,7 @@ def _list_selected_calls(access: ConnectionConfig, call: ActionCall) -> MemberCa
 
 
 def _supports(member: Member, action: str) -> bool:
+    """Return whether the action applies to this kind of workload."""
     kind = member.workload.ref.kind
     if action in (actions.PAUSE_ROLLOUT.name, actions.RESUME_ROLLOUT.name):
         return kind in (DEPLOYMENT, ROLLOUT)
@@ -147,7 +148,7 @@ def _supports(member: Member, action: str) -> bool:
 
 
 def _list_stale_pod_calls(access: ConnectionConfig, call: ActionCall) -> MemberCalls:
-    """Return a call for the primary workload, and for each other member with leftover pods of the same release."""
+    """Return a stale-pod call for the primary workload, and for each other one with old pods of the same release."""
     primary, *others = group_members.fetch_members(access)
     calls = [(primary, call)]
     release = stale_pods.find_revision(primary.access, primary.workload, call)

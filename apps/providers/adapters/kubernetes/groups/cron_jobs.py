@@ -55,7 +55,10 @@ class _ImageSource:
 
 
 def plan_images(cron_job: Member, targets: Sequence[tuple[Member, Revision]], *, is_rollback: bool) -> ImagePlan:
-    """Derive the release's images from the other members' target revisions, the primary first. Raises ProviderError."""
+    """Choose a CronJob's images for the release. It has no history, so they follow the other workloads' images.
+
+    `targets` pairs each of those workloads with its target revision, the primary first. Raises ProviderError.
+    """
     plan = ImagePlan()
     for name, image in get_images(cron_job.workload.template).items():
         source = _find_image_source(image, targets)
@@ -64,6 +67,8 @@ def plan_images(cron_job: Member, targets: Sequence[tuple[Member, Revision]], *,
             _plan_from_jobs(plan, cron_job, name, image, primary, release)
             continue
 
+        # A rollback replaces only an image that is newer than the target. A roll-forward also replaces an older one,
+        # if the other workload has run it too.
         follows_roll_forward = not is_rollback and bool(_list_uses(source.member, image))
         if source.image == image:
             plan.images[name] = image
@@ -77,7 +82,10 @@ def plan_images(cron_job: Member, targets: Sequence[tuple[Member, Revision]], *,
 
 
 def _find_image_source(image: str, targets: Sequence[tuple[Member, Revision]]) -> _ImageSource | None:
-    """Find a target image from the repository of `image`, preferably of a member that has also run `image`."""
+    """Find the image that another workload is moving to, from the same repository as `image`.
+
+    `targets` pairs each workload with its target revision. One that has run `image` itself is preferred.
+    """
     sources = []
     for member, revision in targets:
         for target_image in get_images(revision.template).values():
@@ -118,6 +126,7 @@ def apply(cron_job: Member, call: ActionCall, attempt: AttemptContext) -> Outcom
     """Write the images, provided that the CronJob's template is unchanged since it was read."""
     access, workload = cron_job.access, cron_job.workload
     template = set_images(workload.template, call.parameters["images"])
+    # Keep kubectl's last-applied annotation in step with the new template.
     last_applied = field_ownership.build_last_applied(workload.body, TEMPLATE_KEYS, template)
     operations: list[PatchOperation] = [
         {"op": "test", "path": "/metadata/uid", "value": workload.uid},
@@ -165,7 +174,10 @@ def _list_uses(member: Member, image: str) -> list[Revision]:
 
 
 def _is_later(member: Member, target: Revision, image: str, target_image: str) -> bool:
-    """Return True if `image` is known not to predate the target revision. Any other image is kept on purpose."""
+    """Return True if `image` is known to be no older than the member's `target` revision, which runs `target_image`.
+
+    The member's history decides if it has run `image`. Otherwise the version tags are compared.
+    """
     uses = _list_uses(member, image)
     if not uses:
         return is_higher_version(image, target_image)
@@ -193,9 +205,10 @@ def _parse_version(image: str) -> list[int] | None:
 def _plan_from_jobs(
     plan: ImagePlan, cron_job: Member, container: str, image: str, primary: Member, release: Revision
 ) -> None:
-    """Add a container's image to `plan` from the CronJob's past Jobs, or else a warning or refusal.
+    """Plan the image of a CronJob container whose repository no other workload in the group uses.
 
-    This is for a repository that no other member uses. Its tags must be versions of the primary workload.
+    If its tag is one of the primary workload's versions, the target is the same repository with the tag of `release`,
+    provided that a past Job ran that image. Otherwise, add a warning or a refusal to `plan`.
     """
     versions = [primary.get_version(revision) for revision in primary.history]  # oldest first
     tag = images.get_tag(image)

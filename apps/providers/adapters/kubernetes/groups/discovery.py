@@ -20,9 +20,9 @@ GROUP_LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/part-of")
 def discover_groups(
     access: ConnectionConfig, items: Sequence[tuple[WorkloadKind, Any]], resources: Sequence[DiscoveredResource]
 ) -> list[DiscoveredResource]:
-    """Return a resource for each distinct set of workloads with a label in common.
+    """Offer each distinct set of workloads that share an application label as one resource to roll back together.
 
-    `resources` are those of the individual `items`, and supply the public URL.
+    `items` are the workloads' kinds and API objects. `resources` are their individual offers, which have public URLs.
     """
     workloads = [group_members.build_workload(kind, body) for kind, body in items]
     workloads += _list_cron_jobs(access, workloads)
@@ -34,6 +34,7 @@ def discover_groups(
         if not 2 <= len(members) <= MAX_MEMBERS:
             continue
         primary = members[0]
+        # CronJobs alone have no revision history, and a Helm release is better rolled back through Helm.
         if primary.ref.kind is CRON_JOB or _is_helm_release(members):
             continue
         names = [str(member.ref) for member in members]

@@ -23,7 +23,10 @@ class RevisionMatch:
 
 
 def match_revision(primary: Member, release: Revision, member: Member) -> RevisionMatch:
-    """Return the member's revision for `release`, a revision of the primary workload. Raises ProviderError."""
+    """Return the revision that a workload (`member`) had during `release`, a revision of the group's primary workload.
+
+    A match without a revision leaves the workload as it is, unless it has a refusal. Raises ProviderError.
+    """
     if member is primary:
         return RevisionMatch(release)
     candidates = [revision for revision in member.history if is_same_release(primary, release, member, revision)]
@@ -33,7 +36,7 @@ def match_revision(primary: Member, release: Revision, member: Member) -> Revisi
         return _choose_candidate(primary, release, member, candidates)
 
     label = describe_release(primary, release)
-    if not follows_primary(primary, member):
+    if not follows_primary(primary, member):  # it has its own versions, like a cache or a database
         if not _has_changed_since(primary, release, member):
             return RevisionMatch()
         warning = (
@@ -59,7 +62,10 @@ def match_revision(primary: Member, release: Revision, member: Member) -> Revisi
 
 
 def is_same_release(primary: Member, release: Revision, member: Member, revision: Revision | None = None) -> bool:
-    """Return True if a member's revision, or else its spec, has the release's version or image."""
+    """Return True if a workload's `revision` (by default, its current spec) belongs to the primary's `release`.
+
+    Compares digests if both have one for the same repository, else versions, else image names.
+    """
     image = primary.get_image(release)
     member_image = member.get_image(revision)
     both_have_digests = "@" in image and "@" in member_image
@@ -76,7 +82,7 @@ def is_same_release(primary: Member, release: Revision, member: Member, revision
 
 
 def find_release(primary: Member, member: Member, revision: Revision | None = None) -> Revision | None:
-    """Return the latest release that a member's revision, or else its spec, belongs to."""
+    """Return the primary workload's latest revision that matches a member's `revision` (by default, its spec)."""
     return next(
         (release for release in reversed(primary.history) if is_same_release(primary, release, member, revision)), None
     )
@@ -87,6 +93,7 @@ def follows_primary(primary: Member, member: Member) -> bool:
     has_same_tagging = bool(member.get_version()) == bool(primary.get_version())  # both are versioned, or neither is
     if shares_repository(primary, member) and has_same_tagging:
         return True
+    # Otherwise, it follows the primary if its spec or any of its revisions has the version of one of its releases.
     if find_release(primary, member):
         return True
     return any(find_release(primary, member, revision) for revision in member.history)
@@ -111,8 +118,9 @@ def _get_shared_version(member: Member, revision: Revision | None) -> str:
 def _choose_candidate(
     primary: Member, release: Revision, member: Member, candidates: Sequence[Revision]
 ) -> RevisionMatch:
-    """Choose between revisions with the release's version, which differ in other settings."""
-    # Siblings are the primary's own revisions with this version. Both lists are ordered oldest first.
+    """Choose among a workload's revisions that all have the release's version, and warn that this is a guess."""
+    # Siblings are the primary's own revisions with this version. If both workloads have equally many, they were
+    # probably deployed together, so pair them in order.
     siblings = [other for other in primary.history if is_same_release(primary, release, primary, other)]
     successor = _get_successor(primary, release)
     serving = [revision for revision in candidates if revision.ready]
@@ -145,7 +153,10 @@ def _list_created_before(revisions: Sequence[Revision], cutoff: Revision | None)
 
 
 def _find_earlier_revision(primary: Member, release: Revision, member: Member) -> Revision | None:
-    """Return the revision that a member kept because the release skipped it, or None if its history has a gap."""
+    """Return the member's last revision from before `release`, for a release that did not change this workload.
+
+    Returns None if there is none, or if a later revision may have been pruned.
+    """
     earlier_releases = primary.history[: primary.history.index(release)]
     earlier = [revision for revision in member.history if find_release(primary, member, revision) in earlier_releases]
     if not earlier:
@@ -165,9 +176,11 @@ def _has_changed_since(primary: Member, release: Revision, member: Member) -> bo
         return True
     changed_at = get_creation_time(member.current)
     successor = _get_successor(primary, release)
+    # Timestamps can be equal, so a change made together with the next release also counts as later.
     changed_with_successor = successor is not None and changed_at >= get_creation_time(successor)
     is_later = changed_at > get_creation_time(release) or changed_with_successor
-    return is_later and max(member.current.numbers) > 1  # revision 1 is the workload's creation, not an update
+    was_ever_updated = max(member.current.numbers) > 1  # revision 1 is the workload's creation
+    return is_later and was_ever_updated
 
 
 def _get_successor(primary: Member, release: Revision) -> Revision | None:

@@ -103,6 +103,7 @@ def list_members(access: ConnectionConfig) -> list[Member]:
     workloads = _select(access, spec) if spec.selector else [fetch_member(access, ref) for ref in spec.refs]
     members = []
     for workload in sorted(workloads, key=lambda workload: workload.ref.kind is CRON_JOB):  # CronJobs last
+        # Each member gets a connection that names only itself, so that single-workload actions can be reused.
         member_access = replace(access, settings={**access.settings, "workload": str(workload.ref)})
         members.append(Member(member_access, workload))
     return members
@@ -173,8 +174,9 @@ def _select(access: ConnectionConfig, spec: GroupSpec) -> list[Workload]:
             f"{MAX_MEMBERS}."
         )
 
-    # A Rollout with a `workloadRef` takes its pod template from another workload, which is not a member itself.
     remaining = [match for match in matches if not dig(match.body, "metadata", "deletionTimestamp")]
+    # A Rollout with a `workloadRef` takes its pod template from another workload. Fetch it again to load that source,
+    # which is then left out because it is not a member itself.
     workloads = [
         fetch_by_ref(access, match.ref) if dig(match.body, "spec", "workloadRef") else match for match in remaining
     ]

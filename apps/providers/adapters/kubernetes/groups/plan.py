@@ -46,7 +46,7 @@ class GroupPlanner:
     pinned_images: dict[str, str] = field(default_factory=dict)
 
     def add_workload(self, member: Member) -> None:
-        """Plan a member that has a revision history. Raises ProviderError."""
+        """Plan a workload's move to its revision for the target release, if it has one. Raises ProviderError."""
         match = group_matching.match_revision(self.primary, self.release, member)
         if match.refusal:
             self.refusals.append(match.refusal)
@@ -54,19 +54,20 @@ class GroupPlanner:
         if match.revision is None:
             self._add_unchanged(member)
         else:
-            self.targets.append((member, match.revision))
+            self.targets.append((member, match.revision))  # CronJobs derive their images from these
             self._add_revision(member, match.revision)
         if match.warning:
             self.notes.append(("warning", match.warning))
 
     def add_cron_job(self, member: Member) -> None:
-        """Plan a CronJob, after all other members. Raises ProviderError."""
+        """Plan a CronJob's images, after the other workloads, whose targets it follows. Raises ProviderError."""
         is_rollback = self.call.action == ROLLBACK.name
         template = member.workload.template
         image_plan = cron_jobs.plan_images(member, self.targets, is_rollback=is_rollback)
         self.refusals += image_plan.refusals
 
         current_images = cron_jobs.get_images(template)
+        # If another workload is pinned to a digest of the same image, use that digest too.
         new_images = {name: self.pinned_images.get(image, image) for name, image in image_plan.images.items()}
         changed = [name for name, image in new_images.items() if image != current_images[name]]
         if changed:
@@ -88,16 +89,18 @@ class GroupPlanner:
 
     def _add_revision(self, member: Member, target: Revision) -> None:
         """Plan a member's move to its target revision, or record it as unchanged if it is already there."""
-        base_call = self._build_member_call(member, target)
-        resolved = rollback.resolve_parameters(member.access, base_call)
-        member_call = ActionCall(base_call.action, {**base_call.parameters, **resolved.parameters})
+        # Plan it as a single workload, which adds parameters such as the image digest to pin.
+        unresolved_call = self._build_member_call(member, target)
+        resolved = rollback.resolve_parameters(member.access, unresolved_call)
+        member_call = ActionCall(unresolved_call.action, {**unresolved_call.parameters, **resolved.parameters})
         observation = rollback.observe(member.access, member_call)
         image = member.get_image(target)
-        if pin := digests.get_pin(member_call):
-            self.pinned_images[image] = f"{image}@{pin}"
+        if digest := digests.get_pin(member_call):
+            self.pinned_images[image] = f"{image}@{digest}"  # for CronJobs that use the same image
 
-        is_in_spec = member.fingerprint == target.fingerprint and digests.is_pin_applied(member_call, member.workload)
-        if is_in_spec and not observation.in_progress:
+        has_target_template = member.fingerprint == target.fingerprint
+        is_at_target = has_target_template and digests.is_pin_applied(member_call, member.workload)
+        if is_at_target and not observation.in_progress:
             self._add_unchanged(member, member_call.parameters)
             return
 
@@ -134,6 +137,7 @@ class GroupPlanner:
     def _append(
         self, member: Member, after: str, parameters: Mapping[str, object], undo: Mapping[str, object], *, changes: bool
     ) -> None:
+        """Add a workload to the plan. `after` is its planned template's fingerprint, and `undo` reverses the call."""
         self.plans.append(
             MemberPlan(
                 workload=str(member),
@@ -148,9 +152,9 @@ class GroupPlanner:
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Match every member to the release, and pin the membership and templates.
+    """Plan a group of workloads (members): find each one's revision for the primary workload's target release.
 
-    Any error refuses the plan, because the step cannot run without approved members.
+    The result is stored in the plan, so that only the approved members and templates are used. Any error refuses it.
     """
     try:
         members = group_members.fetch_members(access)
