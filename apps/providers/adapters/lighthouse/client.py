@@ -44,7 +44,7 @@ def get_json(
 def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
     """Fetch the connection's project by slug or ID. Raises ProviderError."""
     slug_or_id = access.settings.get("project") or ""
-    path_segment = quote_path_segment(slug_or_id, "a Lighthouse CI project", 128)
+    path_segment = quote_path_segment(slug_or_id, "a Lighthouse CI project", max_length=128)
     path = f"/{path_segment}" if _UUID_RE.match(slug_or_id) else f"/slug:{path_segment}"
     project = get_json(access, path, subject="The project", allow_missing=True)
     if project is None:
@@ -55,7 +55,7 @@ def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
 
 
 def list_builds(access: ConnectionConfig, project_id: str, **filters: str) -> list[dict[str, Any]]:
-    """List the project's latest sealed builds, most recently run first. Raises ProviderError."""
+    """List the project's latest completed ("sealed") builds, most recently run first. Raises ProviderError."""
     query: dict[str, str | int | None] = {"lifecycle": "sealed", "limit": MAX_BUILDS, **filters}
     builds = get_json(access, f"/{project_id}/builds", query, "The build list")
     if not isinstance(builds, list):

@@ -69,7 +69,7 @@ class Lighthouse(ReadOnlyProvider):
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
-        """Evaluate the latest build within the window."""
+        """Check the latest Lighthouse build's score, or its change from the baseline, against the call's threshold."""
         measure = builds.measure_change if call.action == "change" else builds.measure_score
         measurement = measure(access, call.parameters)
         result = evaluate_measurement(
@@ -80,7 +80,7 @@ class Lighthouse(ReadOnlyProvider):
             as_of=measurement.run_at,
         )
         pages_text = "1 page" if measurement.page_count == 1 else f"worst of {measurement.page_count} pages"
-        build_reading = ("done", f"Build {measurement.build_label} ({pages_text}).")
+        build_reading = ("done", f"Build {measurement.build_label} ({pages_text}).")  # an extra (status, text) line
         return CheckResult(
             result.passed,
             result.message,

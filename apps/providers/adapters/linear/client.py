@@ -76,7 +76,8 @@ def parse_error(access: ConnectionConfig, response: Response) -> GraphQLErrorInf
         return None
 
     extensions = error.get("extensions")
-    code = str(dig(extensions, "code") or "").lower().replace("_", " ")  # spelled like a type
+    # Linear classifies an error by `type` ("invalid input") or `code` ("INVALID_INPUT"). Normalise both to the former.
+    code = str(dig(extensions, "code") or "").lower().replace("_", " ")
     reported_type = str(dig(extensions, "type") or "").lower()
     error_type = reported_type or code or "unknown"
     if code == RATE_LIMITED:  # takes precedence over the reported type
@@ -90,7 +91,7 @@ def parse_error(access: ConnectionConfig, response: Response) -> GraphQLErrorInf
 def get_retry_delay(response: Response, now: float | None = None) -> float | None:
     """Return the seconds to wait after a rate limit. The reset header is in epoch seconds or milliseconds."""
     headers = response.headers
-    if "retry-after" not in headers:  # fall back to the reset time of the exhausted budget
+    if "retry-after" not in headers:  # Linear has several rate limits (budgets); wait for the exhausted one to reset
         for budget in RATE_LIMIT_BUDGETS:
             if headers.get(f"x-ratelimit-{budget}-remaining") == "0":
                 reset_at = headers.get(f"x-ratelimit-{budget}-reset", "")

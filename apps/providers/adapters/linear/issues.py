@@ -67,10 +67,12 @@ def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     if issue is None:
         return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
     summary = f"Issue {sanitise_text(dig(issue, 'identifier'))} exists: {sanitise_text(dig(issue, 'title'))}."
-    return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "url") or "")})
+    issue_url = str(dig(issue, "url") or "")
+    return Observation(ObservedState.DESIRED, summary, identity={"issue": "made"}, readings={"page": issue_url})
 
 
 def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Create an issue. Every attempt of a step derives the same issue ID, so a retry cannot create a duplicate."""
     params = call.parameters
     team = _read_prerequisite(partial(search.get_team, access))
     issue_input: dict[str, object] = {"id": derive_entity_id(attempt), "teamId": team["id"], "title": params["title"]}
@@ -90,13 +92,13 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         issue_input["assigneeId"] = _read_prerequisite(partial(search.get_user_id, access, params["assignee"]))
 
     response = send_mutation(access, attempt, CREATE_ISSUE_MUTATION, {"input": issue_input})
-    outcome = outcomes.from_response(
-        access, response, "issueCreate", "issue", f"create an issue in {sanitise_text(dig(team, 'key'))}"
-    )
+    operation = f"create an issue in {sanitise_text(dig(team, 'key'))}"
+    outcome = outcomes.from_response(access, response, field="issueCreate", entity_key="issue", operation=operation)
     return _accept_if_already_created(access, "issue", attempt, outcome)
 
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the step has added its comment. Before any attempt, only check that the issue exists."""
     identifier = call.parameters["issue"]
     if attempt:
         comment = search.find_by_id(access, "comment", derive_entity_id(attempt))
@@ -161,6 +163,7 @@ def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: Attempt
 
 
 def _apply_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Move an issue to the requested status. The outcome is unknown if Linear reports success with another status."""
     params = call.parameters
     issue = _read_prerequisite(partial(search.get_issue, access, params["issue"]))
     team_id = str(dig(issue, "team", "id"))
@@ -169,7 +172,7 @@ def _apply_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         access, attempt, UPDATE_ISSUE_MUTATION, {"id": issue["id"], "input": {"stateId": target_status["id"]}}
     )
     operation = f"move {params['issue']} to “{sanitise_text(dig(target_status, 'name'))}”"
-    outcome = outcomes.from_response(access, response, "issueUpdate", "issue", operation)
+    outcome = outcomes.from_response(access, response, field="issueUpdate", entity_key="issue", operation=operation)
     if outcome.kind is OutcomeKind.SUCCEEDED:
         actual_status_id = dig(response.json(), "data", "issueUpdate", "issue", "state", "id")
         if actual_status_id is not None and actual_status_id != target_status["id"]:

@@ -60,7 +60,8 @@ def _check_plan(access: ConnectionConfig) -> list[Finding]:
     except ProviderError:
         return []  # advisory
     issue_count = dig(workspace, "createdIssueCount")
-    if dig(workspace, "subscription") is not None or not isinstance(issue_count, int):
+    is_paid_plan = dig(workspace, "subscription") is not None
+    if is_paid_plan or not isinstance(issue_count, int):
         return []
     message = (
         f"The workspace is on the free plan, which allows about {FREE_PLAN_ISSUE_LIMIT} issues ({issue_count} "

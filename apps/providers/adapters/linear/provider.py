@@ -123,6 +123,7 @@ class Linear(Provider):
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Check that an issue has the expected status, for example to confirm that prerequisite work is done."""
+        # Observing a "set_status" action only reads whether the issue already has that status.
         observation = issues.observe(access, ActionCall("set_status", call.parameters), None)
         passed = observation.state is ObservedState.DESIRED
         mark = "done" if passed else "failed"
@@ -137,7 +138,7 @@ class Linear(Provider):
         return trackers.describe_lasting_tracker_effects(call, self.name)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the issue's URL."""
+        """Return the issue's URL, or "" if the call names no issue or the connection does not use linear.app."""
         if access.base_url not in ("", self.default_base_url) or "issue" not in call.parameters:
             return ""
         return f"https://linear.app/issue/{call.parameters['issue']}"

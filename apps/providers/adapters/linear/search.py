@@ -84,7 +84,9 @@ def find_link(access: ConnectionConfig, name: str, url: str) -> object:
 
 def resolve_status(access: ConnectionConfig, team_id: str, name: str) -> Any:
     """Return the team's status by name or ID. Raises AccessDeniedError unless exactly one matches."""
-    statuses = _fetch_all_nodes(access, STATES_QUERY, team_id, "team", "states", "The team's statuses")
+    statuses = _fetch_all_nodes(
+        access, STATES_QUERY, team_id, parent_field="team", connection_field="states", subject="The team's statuses"
+    )
     matches = [
         status
         for status in statuses

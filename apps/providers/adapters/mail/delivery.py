@@ -66,15 +66,15 @@ class DeliveryReport:
             self.unclassified_streak = []
 
     def finish(self, recipients: list[str], stop_reason: str) -> None:
-        """Defer the recipients who have no result, and those whose rejections indicate a blocked sender.
-
-        Many servers report a sending limit without a specific status code. It then shows as a series of rejections
-        that lasts until the end of the session.
-        """
+        """Complete the report at the end of an SMTP session, by marking the recipients to retry as `deferred`."""
+        # Many servers report a sending limit without a specific status code. If the session ended with a streak of
+        # unexplained rejections, blame the sender rather than those recipients.
         if len(self.unclassified_streak) >= MIN_REJECTIONS_FOR_SENDER_BLOCK:
             for recipient in self.unclassified_streak:
                 self.sender_rejection = self.rejected.pop(recipient)
                 self.deferred[recipient] = str(self.sender_rejection)
+
+        # Defer those who were never attempted. `unconfirmed` is the one recipient, if any, whose reply was lost.
         reported = {*self.accepted, *self.rejected, *self.deferred, self.unconfirmed}
         self.deferred |= {recipient: stop_reason for recipient in recipients if recipient not in reported}
 
@@ -103,7 +103,11 @@ def send_emails(access: ConnectionConfig, parameters: Mapping[str, Any], attempt
 
 
 def build_outcome(server_name: str, report: DeliveryReport, total: int) -> Outcome:
-    """Summarise the report as an outcome. It is a rejection only if no recipient was accepted."""
+    """Summarise the delivery to `total` recipients as an outcome.
+
+    It succeeds if some were accepted and the rest permanently rejected. It is ambiguous if a reply was lost, or if some
+    were accepted and others must be retried (`deferred`).
+    """
     evidence = report.build_evidence()
     undelivered = _format_undelivered({**report.rejected, **report.deferred})
     summary = f"{server_name} accepted {_format_accepted_count(len(report.accepted), total)}."
@@ -132,7 +136,7 @@ def _build_unsent_outcome(server_name: str, report: DeliveryReport, undelivered:
             "sending limits and permissions."
         )
         return Outcome(OutcomeKind.REJECTED, message, status=reply.code, evidence=evidence, cause=cause)
-    if not report.deferred:
+    if not report.deferred:  # every recipient was permanently rejected
         *_, last_reply = report.rejected.values()
         message = f"{server_name} rejected the email. {undelivered}Nothing was sent."
         return Outcome(OutcomeKind.REJECTED, message, status=last_reply.code, evidence=evidence)
@@ -150,12 +154,15 @@ def _submit_all(
     deadline: float,
     report: DeliveryReport,
 ) -> str:
-    """Submit the emails and record the replies in `report`. Return the reason for stopping early, if any."""
+    """Send each recipient's email in `bodies`, and record the replies in `report`.
+
+    If it stops early, return the reason to show for the remaining recipients. Otherwise return "".
+    """
     for recipient, body in bodies.items():
         remaining_seconds = deadline - time.monotonic()
         if remaining_seconds <= 0:
             return "timed out"
-        if not attempt.permit():
+        if not attempt.permit():  # for example, another worker has taken over
             return "stopped before sending"
         # The last email may overrun the deadline: abandoning it after DATA would make the retry a duplicate.
         server.set_timeout(max(remaining_seconds, MIN_REPLY_TIMEOUT_SECONDS))
@@ -167,10 +174,11 @@ def _submit_all(
         except (smtplib.SMTPException, OSError):
             return "connection closed"
         report.record_reply(recipient, reply)
-        if reply.kind in (ReplyKind.UNAVAILABLE, ReplyKind.SENDER_REJECTED):
+        if reply.kind in (ReplyKind.UNAVAILABLE, ReplyKind.SENDER_REJECTED):  # every other email would fail too
             return "not attempted"
         if reply.kind is not ReplyKind.ACCEPTED:
-            with contextlib.suppress(OSError):  # the next email reports a closed connection
+            # Reset the failed transaction. If the connection has closed, sending the next email will detect that.
+            with contextlib.suppress(OSError):
                 server.rset()
     return ""
 
@@ -189,7 +197,10 @@ def _render_email(
 
 
 def _submit_email(server: session.SmtpSession, sender: str, recipient: str, body: bytes) -> SmtpReply:
-    """Submit one email and return the final reply. Raises ReplyLostError, or OSError if the email was not sent."""
+    """Submit one email and return the server's final reply.
+
+    Raises ReplyLostError if the email may have been accepted, and OSError if it was certainly not sent.
+    """
     code, text = server.mail(message_builder.get_envelope_address(sender))
     reply = SmtpReply("MAIL", code, text)
     if reply.kind is not ReplyKind.ACCEPTED:
@@ -202,8 +213,8 @@ def _submit_email(server: session.SmtpSession, sender: str, recipient: str, body
 
     try:
         code, text = server.data(body)
-    except smtplib.SMTPDataError as error:  # the server did not ask for the body
-        if error.smtp_code < 400:  # nothing was sent, so a success code must not count as acceptance
+    except smtplib.SMTPDataError as error:  # the server did not answer DATA with 354, so the body was never sent
+        if error.smtp_code < 400:  # returning a success code would wrongly count the email as accepted
             raise
         return SmtpReply("DATA", error.smtp_code, error.smtp_error)
     except (smtplib.SMTPException, OSError) as error:

@@ -170,7 +170,7 @@ class Mail(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report the effect as unreadable. During planning nothing has been sent, so that is reported instead."""
+        """Report that nothing was sent before the first attempt. After it, SMTP offers no way to check."""
         if not attempt:
             return Observation(ObservedState.OTHER, "No email has been sent yet.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)

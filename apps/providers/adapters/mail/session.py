@@ -41,6 +41,7 @@ class SmtpSession(SmtpClient):
     """An SMTP client that uses an already connected socket."""
 
     def __init__(self, sock: socket.socket, host: str) -> None:
+        """Wrap a connected socket. The client identifies itself in EHLO by its IP address, as an address literal."""
         local_ip = sock.getsockname()[0]
         super().__init__(local_hostname=f"[IPv6:{local_ip}]" if ":" in local_ip else f"[{local_ip}]")
         # Set what smtplib's own connect() would have set.

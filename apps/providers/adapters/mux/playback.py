@@ -28,7 +28,7 @@ def check_playback(access: ConnectionConfig, playback_id: str, signed: bool) -> 
     """Check that the stream is playable. Raises ProviderError if the response is inconclusive."""
     query = {"token": create_playback_token(access, playback_id)} if signed else None
     response = fetch_from_stream(access, get_manifest_path(playback_id), query)
-    if response.status == 412:
+    if response.status == 412:  # the stream exists, but is idle or not ready
         return _explain_not_playable(access, playback_id)
     if response.status == 429 or 300 <= response.status < 400:  # a rate limit or redirect is inconclusive
         raise STREAM_API.build_read_error(access, response, "The Mux stream")
@@ -38,12 +38,13 @@ def check_playback(access: ConnectionConfig, playback_id: str, signed: bool) -> 
     if not response.body.startswith(PLAYLIST_SIGNATURE):
         return _build_failure(f"The Mux stream returned {response.status}, but the response is not a playlist.")
 
+    # Readings are (status, text) lines that are displayed with the result.
     readings: Readings = [("done", f"Manifest loaded in {response.seconds * 1000:.0f} ms.")]
     failure = _check_first_playlist(access, response, readings)  # appends to `readings`
     if failure is not None:
         return failure
     message = "The stream is playable."
-    return CheckResult(True, message, (*readings, ("done", message)))
+    return CheckResult(passed=True, message=message, readings=(*readings, ("done", message)))
 
 
 def _check_first_playlist(access: ConnectionConfig, manifest: Response, readings: Readings) -> CheckResult | None:
@@ -66,7 +67,7 @@ def _check_first_playlist(access: ConnectionConfig, manifest: Response, readings
 def _explain_not_playable(access: ConnectionConfig, playback_id: str) -> CheckResult:
     """Classify a 412: an idle live stream is inconclusive, whereas an asset that is not ready is a failure."""
     try:
-        quoted_id = quote_path_segment(playback_id, "a Mux playback ID", 128)
+        quoted_id = quote_path_segment(playback_id, "a Mux playback ID", max_length=128)
         playback = get_data(access, f"/playback-ids/{quoted_id}", "The playback ID").data
     except ProviderError as error:
         return _build_failure(f"The Mux stream returned 412: the stream exists but is not playable. {error}")
@@ -74,7 +75,7 @@ def _explain_not_playable(access: ConnectionConfig, playback_id: str) -> CheckRe
     object_id = sanitise_text(dig(playback, "object", "id"))
     if object_type == "live_stream":
         message = f"Live stream {object_id} is idle, so playback cannot be checked. Use the playback ID of a recording."
-        return CheckResult(None, message, (("unknown", message),))
+        return CheckResult(passed=None, message=message, readings=(("unknown", message),))
     return _build_failure(f"The Mux stream returned 412: asset {object_id} is not ready for playback.")
 
 

@@ -77,7 +77,7 @@ class Mux(ReadOnlyProvider):
 
 
 def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
-    quoted_id = quote_path_segment(asset_id, "a Mux asset ID", 128)
+    quoted_id = quote_path_segment(asset_id, "a Mux asset ID", max_length=128)
     asset = get_data(access, f"/assets/{quoted_id}", f"Asset {sanitise_text(asset_id)}").data
     status = dig(asset, "status")
     if status == "ready":

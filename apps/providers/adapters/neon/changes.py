@@ -13,7 +13,10 @@ from rollback_portal.sdk.shared.database_restores import read_restore_prerequisi
 
 
 def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Restore the branch, preserving its previous state under a name that identifies this step on retry."""
+    """Restore the connection's database branch. Neon preserves its previous state as a new branch.
+
+    That branch's name ends in a suffix unique to this step, so a retry can tell that the restore has already started.
+    """
     branches, branch = _fetch_branches_and_target(access)
     name_suffix = f"-before-{progress.get_step_suffix(attempt)}"
     if preserved_branch := progress.find_by_name_suffix(branches, name_suffix):
@@ -34,8 +37,8 @@ def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         f"restore {branch['name']}",
         API.extract_error_text(access, response),
         message,
-        ("branch", branch["id"]),
-        kept=preserved_name,
+        expected_resource=("branch", branch["id"]),
+        kept=preserved_name,  # stored with the outcome as evidence
     )
 
 
@@ -52,7 +55,8 @@ def create_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     reasons = read_restore_prerequisite(lambda: limits.list_retention_errors(access, branch, point, datetime.now(UTC)))
     if reasons:
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
-    branch_fields = {"name": name, "parent_id": branch["id"], **point.as_request_field("parent")}
+    restore_point_field = point.as_request_field(prefix="parent")  # `parent_timestamp` or `parent_lsn`
+    branch_fields = {"name": name, "parent_id": branch["id"], **restore_point_field}
     endpoints = [{"type": "read_write"}]
     return _create_branch(access, attempt, branch_fields, endpoints, f"Neon is creating {name} from {point.label}.")
 
@@ -67,7 +71,8 @@ def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
     children = [branch["name"] for branch in branches if dig(branch, "parent_id") == preview["id"]]
     is_default_or_root = dig(preview, "default") or not dig(preview, "parent_id")
-    is_preview = preview["name"] == name and not is_default_or_root  # a match by ID does not count
+    # `find_branch` also matches IDs, but a preview must be identified by its name.
+    is_preview = preview["name"] == name and not is_default_or_root
     if children or not is_preview:
         reason = f"it has child branches ({', '.join(children)})" if children else "it is not a preview branch"
         return rejected_outcome(f"Cannot delete {name} because {reason}. Nothing was sent.")
@@ -77,7 +82,7 @@ def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         return outcomes.already_done(f"Branch {name} does not exist.")
     error_text = API.extract_error_text(access, response)
     return outcomes.classify_response(
-        response, f"delete {name}", error_text, f"Neon deleted {name}.", ("branch", preview["id"])
+        response, f"delete {name}", error_text, f"Neon deleted {name}.", expected_resource=("branch", preview["id"])
     )
 
 
@@ -85,6 +90,7 @@ def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Atte
     """Copy the branch's current state to a snapshot, or to a branch without a compute endpoint."""
     branches, branch = _fetch_branches_and_target(access)
     name = progress.build_copy_name(branch, attempt)
+    # The end of the name is unique to this step, so a retry can find a copy that an earlier attempt created.
     name_suffix = f"-copy-{progress.get_step_suffix(attempt)}"
     if call.parameters.get("kind") != "snapshot":
         if progress.find_by_name_suffix(branches, name_suffix):
@@ -99,8 +105,9 @@ def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Atte
     response = API.mutate(access, attempt, "POST", path, {"name": name})
     error_text = API.extract_error_text(access, response)
     message = f"Created snapshot {name} of {branch['name']}."
+    expected_resource = ("snapshot", "")  # any snapshot in the response confirms it, as the new ID is not known yet
     return outcomes.classify_response(
-        response, f"create a snapshot of {branch['name']}", error_text, message, ("snapshot", "")
+        response, f"create a snapshot of {branch['name']}", error_text, message, expected_resource
     )
 
 
@@ -120,7 +127,7 @@ def list_restore_blockers(
 def _list_source_blockers(
     access: ConnectionConfig, call: ActionCall, branch: Record, branches: list[Record]
 ) -> list[str]:
-    """Return why `branch` cannot be restored from the preserved branch that the call names."""
+    """Return why `branch` cannot be restored from a "preserved" branch: the backup of an earlier restore."""
     name = call.parameters["preserved"]
     source = client.find_branch(branches, name)
     if not source:
@@ -131,8 +138,9 @@ def _list_source_blockers(
     blockers: list[str] = []
     if limits.has_restore_point(call.parameters):
         point = limits.parse_restore_point(call.parameters)
-        # A preserved branch's history predates its creation, so omit `created_at` from the check.
-        blockers += limits.list_retention_errors(access, {"name": source["name"]}, point, datetime.now(UTC))
+        # The check rejects a point before the branch's `created_at`, but a preserved branch inherits older history.
+        source_without_creation_time = {"name": source["name"]}
+        blockers += limits.list_retention_errors(access, source_without_creation_time, point, datetime.now(UTC))
     if not client.is_settled(source):
         blockers.append(f"Neon is still updating {source['name']}. Wait for the operation to finish.")
     return blockers
@@ -144,14 +152,14 @@ def _fetch_branches_and_target(access: ConnectionConfig) -> tuple[list[Record], 
 
 
 def _build_source_fields(call: ActionCall, branch: Record, branches: list[Record]) -> dict[str, str]:
-    """Return the request fields for the restore source: the branch's own history, or a preserved branch."""
+    """Return the request fields for the restore source: the branch's own history, or an earlier restore's backup."""
     is_own_history = call.action == "restore"
     source = branch if is_own_history else client.find_branch(branches, call.parameters["preserved"])
     assert source is not None  # checked by the caller
     fields = {"source_branch_id": source["id"]}
     if is_own_history or limits.has_restore_point(call.parameters):
         point = limits.parse_restore_point(call.parameters)
-        fields.update(point.as_request_field("source"))
+        fields.update(point.as_request_field(prefix="source"))  # `source_timestamp` or `source_lsn`
     return fields
 
 
@@ -168,6 +176,7 @@ def _create_branch(
     path = f"{client.project_path(access)}/branches"
     response = API.mutate(access, attempt, "POST", path, body=body)
     error_text = API.extract_error_text(access, response)
+    expected_resource = ("branch", "")  # any branch in the response confirms it, as the new ID is not known yet
     return outcomes.classify_response(
-        response, f"create branch {branch_fields['name']}", error_text, success_message, ("branch", "")
+        response, f"create branch {branch_fields['name']}", error_text, success_message, expected_resource
     )

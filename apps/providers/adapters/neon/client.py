@@ -132,13 +132,14 @@ def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Recor
 def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
     """Return the branch that replaced this one in a snapshot restore, or the branch itself.
 
-    A snapshot's preview also references the branch, both before it is finalised and while Neon detaches it. In those
-    cases the original is still the default branch.
+    A branch restored from a snapshot names the original in `restored_as`, but is only a preview until it is finalised.
     """
     for candidate in branches:
         if dig(candidate, "restored_as") != branch["id"]:
             continue
         status = dig(candidate, "restore_status")
+        # "restored" means not finalised yet. In other unfinalised states, such as while Neon detaches a preview, the
+        # sign that nothing has replaced the original is that it is still the default branch.
         may_be_preview = status == "restored" or dig(branch, "default")
         if status == "finalized" or not may_be_preview:
             # The replacement may have been replaced too. Leaving it out of the search prevents a cycle.
