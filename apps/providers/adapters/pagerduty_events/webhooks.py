@@ -59,9 +59,12 @@ class EventsV2Scheme(AlertWebhookScheme):
         return json.dumps({"status": "success", "message": "Event processed", "dedup_key": payload["dedup_key"]})
 
     def format_error(self, status: int, code: str, messages: Sequence[str]) -> tuple[int, dict[str, object]]:
-        """Return PagerDuty's error object. Its clients retry after 429 and 5xx, and after no other status."""
+        """Translate a portal error into the status and body of PagerDuty's Events API.
+
+        PagerDuty clients retry only after a 429 or 5xx.
+        """
         errors = ["Invalid routing key"] if code == "unauthenticated" else list(messages)
-        if code == "too_often":
+        if code == "too_often":  # rate limited
             return 429, {"status": "throttle exceeded", "message": "Too many events", "errors": errors}
         if status >= 500:
             return status, {"status": "unavailable", "message": "Event not processed", "errors": errors}
@@ -113,10 +116,14 @@ def _get_dedup_key(event: Mapping[str, object]) -> str:
 
 
 def _build_alerts(event: Mapping[str, Any], key: str) -> list[Alert]:
-    """Convert a trigger or resolve event to an alert. It is dated by receipt: a resolve event has no timestamp."""
+    """Convert a trigger or resolve event to a list of alerts.
+
+    Both are dated by their time of receipt, because a resolve event has no timestamp of its own.
+    """
     received_at = datetime.now(UTC).isoformat()
     if event["event_action"] == "resolve":
-        return build_alert(key, key, fires=False, at=received_at)
+        title = key  # a resolve event has no summary
+        return build_alert(key, title, fires=False, at=received_at)
 
     details = event["payload"]
     labels = {"severity": clean_text(details["severity"]).lower(), "client": clean_text(event.get("client"))}

@@ -43,7 +43,7 @@ class PostgresRunner(ReadOnlyProvider):
         return (Account.from_names(self.slug, target=f"{runner_id} {_get_target_name(access)}"),)
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
-        """Check that the runner has the target and can log in to the database."""
+        """Check that the self-hosted runner is configured for this database and can log in to it."""
         try:
             response = _run_job(access, "check", CHECK_TIMEOUT_SECONDS)
         except ProviderError as error:
@@ -52,7 +52,7 @@ class PostgresRunner(ReadOnlyProvider):
         return [Finding("ok", f"The runner connected to the database (Postgres {version}).", "sign-in")]
 
     def read_catalogue(self, access: ConnectionConfig) -> CatalogueSnapshot:
-        """Have the runner execute its copy of the catalogue query. Raises ProviderError."""
+        """Read the database schema through the self-hosted runner, which has its own query. Raises ProviderError."""
         response = _run_job(access, "catalogue", reader.READ_TIMEOUT_SECONDS)
         if response.get("query_version") != reader.QUERY_VERSION:
             raise ProviderError("The runner reads schemas in another format. Download it from this portal again.")

@@ -106,9 +106,10 @@ def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
 
 
 def inverse_of(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that reverts the flags that this call changes."""
+    """Return the call that undoes `call`, or None if every flag was already in the target state in `baseline`."""
     opposite_state = not _get_target_state(call)
-    changed_keys = [key for key in _get_flag_keys(call) if baseline.identity.get(key) is opposite_state]
+    previous_states = baseline.identity
+    changed_keys = [key for key in _get_flag_keys(call) if previous_states.get(key) is opposite_state]
     inverse_action = FLAGS_OFF.name if _get_target_state(call) else FLAGS_ON.name
     return ActionCall(inverse_action, {"flags": changed_keys}) if changed_keys else None
 

@@ -104,7 +104,7 @@ class PostHog(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Observe the flags' states, or whether the annotation with our marker exists."""
+        """Read the flags' states or, for an annotation, search for the unique marker that `apply` added to its text."""
         if call.action in flags.TOGGLE_ACTIONS:
             return flags.observe_flags(access, call)
         if not attempt:
@@ -120,7 +120,7 @@ class PostHog(Provider):
         """Create the annotation, or toggle the call's single flag."""
         if call.action in flags.TOGGLE_ACTIONS:
             return flags.toggle_flag(access, call, attempt)
-        content = f"{call.parameters['text']} [{attempt.marker}]"
+        content = f"{call.parameters['text']} [{attempt.marker}]"  # the marker lets `observe` find the annotation
         body = {
             "content": content,
             "date_marker": call.parameters.get("time") or datetime.now(UTC).isoformat(timespec="seconds"),
@@ -140,7 +140,7 @@ class PostHog(Provider):
         return ("Annotations remain in PostHog until they are deleted.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the URL of the annotations or feature flags page."""
+        """Return the URL of the annotations or feature flags page, or "" for a connection with a custom base URL."""
         page_path = "feature_flags" if call.action in flags.TOGGLE_ACTIONS else "data-management/annotations"
         if access.base_url not in ("", self.default_base_url):
             return ""

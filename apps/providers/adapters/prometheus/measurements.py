@@ -68,6 +68,7 @@ def measure_expression(check: Check, access: ConnectionConfig, parameters: Mappi
 def _build_result(
     check: Check, parameters: Mapping[str, object], measured_value: float, reading: Reading, samples: int | None
 ) -> CheckResult:
+    """Compare the value with the check's limits, and append Prometheus's warnings as lines of "unknown" status."""
     result = evaluate_measurement(check, parameters, measured_value, samples=samples, as_of=reading.as_of)
     warnings = tuple(("unknown", f"Prometheus warning: {warning}") for warning in reading.warnings)
     return replace(result, readings=(*result.readings, *warnings))

@@ -65,7 +65,10 @@ def run_query(access: ConnectionConfig, query: str, variables: Mapping[str, obje
 
 
 def classify_mutation_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:
-    """Return the outcome of a mutation that failed, or None. Only a denial proves that a resolver changed nothing."""
+    """Return the outcome of a failed GraphQL mutation, or None if it reported no error.
+
+    Of the GraphQL errors, only an authorisation error proves that nothing changed. Any other has an unknown effect.
+    """
     error_text = _extract_error_text(access, response)
     if not response.ok:
         return classify_error_response(response, operation, error_text)

@@ -57,7 +57,7 @@ class Service:
 
 
 def read_state(access: ConnectionConfig) -> HostState[Service]:
-    """Read the service's deployments as releases, and determine which serve and which is meant to."""
+    """Fetch the service's deployments, and work out which releases are serving and which one should be (`desired`)."""
     ids = {name: access.settings.get(name, "").strip() for name in ID_SETTINGS}
     data, response = run_query(access, STATE_QUERY, ids, "The service")
     instance = data["serviceInstance"]
@@ -84,7 +84,7 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
     )
     return HostState(
         releases=tuple(_build_release(group, active_ids, retention_hours) for group in reversed(groups)),
-        serving={reference: 100 / len(serving) for reference in sorted(serving)},
+        serving={reference: 100 / len(serving) for reference in sorted(serving)},  # assumes an even traffic split
         desired=desired_reference,
         resource=service,
         is_rolling_out=len(serving) > 1 or any(node["status"] in PENDING_STATUSES for node in deployments),
@@ -103,7 +103,10 @@ def _sort_deployments(nodes: Sequence[Deployment]) -> list[Deployment]:
 def _resolve_groups(
     access: ConnectionConfig, deployments: Sequence[Deployment], active: Sequence[Deployment]
 ) -> list[Group]:
-    """Group deployments with their copies. Variables are requested only if nothing else identifies a copy."""
+    """Group each original deployment with the copies that rollbacks made of it.
+
+    If an active or the latest deployment cannot be matched, fetch environment variables to compare and group again.
+    """
     groups = _group_deployments(deployments, variables={})
     active_and_latest = [*active, *deployments[-1:]]
     if ambiguous_ids := _list_ambiguous_ids(groups, active_and_latest):
@@ -112,10 +115,10 @@ def _resolve_groups(
 
 
 def _find_desired(deployments: Sequence[Deployment], active: Sequence[Deployment]) -> Deployment | None:
-    """Return the deployment that is meant to serve.
+    """Return the newest deployment that is active or pending, which is the one that Railway is meant to serve.
 
-    A failed build leaves the active deployment in that role. A failed rollback does not: it must stay visible, or a
-    request whose response was lost would appear to have had no effect and be sent again.
+    Failed deployments are skipped, unless the latest is a failed rollback. That must stay visible: if the response to
+    the rollback request was lost, the request would otherwise seem to have had no effect and be sent again.
     """
     for node in reversed(deployments):
         is_failed_rollback = node is deployments[-1] and node["status"] == "FAILED" and _is_rollback(node)
@@ -133,8 +136,8 @@ def _describe_problem(node: Deployment) -> str:
 def _group_deployments(deployments: Sequence[Deployment], variables: Mapping[str, Variables]) -> list[Group]:
     """Group each deployment with its later copies, oldest first. A group's first element is the original.
 
-    A copy has the same build, and either the same configuration or is a rollback. A deployment that does not match
-    exactly one group starts its own.
+    A deployment is a copy of a group if it has the same build and configuration. For a rollback, the same build is
+    enough, and a shared configuration snapshot breaks ties. Without exactly one match, it starts its own group.
     """
     groups: list[Group] = []
     for node in deployments:
@@ -151,15 +154,19 @@ def _group_deployments(deployments: Sequence[Deployment], variables: Mapping[str
 
 
 def _list_ambiguous_ids(groups: Sequence[Group], current: Sequence[Deployment]) -> list[str]:
-    """Return the current rollbacks that could be a copy of several releases, together with those releases."""
+    """Return the IDs of the deployments whose variables must be compared to tell which release a rollback copied.
+
+    Each group is an original deployment followed by its copies, oldest group first. The result has every unmatched
+    rollback in `current`, and the earlier originals with the same build.
+    """
     ids: list[str] = []
     for index, group in enumerate(groups):
-        node = group[0]  # a rollback that matched no single release starts its own group
-        if node not in current or not _is_rollback(node):
+        deployment = group[0]  # a rollback comes first in a group only if it was not matched to an original
+        if deployment not in current or not _is_rollback(deployment):
             continue
-        if candidates := _list_same_build(groups[:index], node):
-            ids.append(node["id"])
-            ids += [candidate[0]["id"] for candidate in candidates]
+        if candidate_groups := _list_same_build(groups[:index], deployment):
+            ids.append(deployment["id"])
+            ids += [candidate_group[0]["id"] for candidate_group in candidate_groups]
     return list(dict.fromkeys(ids))
 
 
@@ -203,12 +210,13 @@ def _build_release(group: Group, active_ids: set[str], retention_hours: int | No
     is_active = any(node["id"] in active_ids for node in group)
     retained = [node for node in group if node["canRollback"]]
     is_available = is_active or bool(retained)
+    # An active release does not expire. Otherwise, it lasts as long as its newest retained deployment.
     expires_at = _get_expiry(retained[-1], retention_hours) if retained and not is_active else None
     return HostedDeployment(
         reference=original["id"],
         created_at=parse_timestamp(original["createdAt"]),
         ready=original["status"] in BUILT_STATUSES,
-        # Otherwise unknown: Railway reports both replaced and cancelled deployments as REMOVED.
+        # None means unknown: Railway reports both replaced and cancelled deployments as REMOVED.
         served_production=True if is_available else None,
         commit=_get_meta(original, "commitHash"),
         branch=_get_meta(original, "branch"),
@@ -232,8 +240,8 @@ def _parse_version(image: str) -> str:
 
 
 def _get_expiry(node: Deployment, retention_hours: int | None) -> datetime | None:
-    """Return when the image is deleted, or None if that is unknown or the image has outlived the plan's period."""
-    removed_at = parse_timestamp(node["statusUpdatedAt"] or "")
+    """Return when Railway will delete a removed deployment's image, or None if that is unknown or already overdue."""
+    removed_at = parse_timestamp(node["statusUpdatedAt"] or "")  # its last status change is taken as its removal
     if removed_at is None or retention_hours is None:
         return None
     expires_at = removed_at + timedelta(hours=retention_hours)

@@ -64,8 +64,8 @@ def _build_resource(project: Any, environment: Any, instance: Any) -> Discovered
     domains = instance["domains"]
     domain = dig(domains, "customDomains", 0, "domain") or dig(domains, "serviceDomains", 0, "domain")
     return DiscoveredResource(
-        sanitise_text(instance["serviceName"]),
-        {"project": project["id"], "environment": environment["id"], "service": instance["serviceId"]},
-        sanitise_url(f"https://{domain}") if domain else "",
-        sanitise_text(f"{project['name']}, {environment['name']}"),
+        name=sanitise_text(instance["serviceName"]),
+        settings={"project": project["id"], "environment": environment["id"], "service": instance["serviceId"]},
+        url=sanitise_url(f"https://{domain}") if domain else "",
+        qualifier=sanitise_text(f"{project['name']}, {environment['name']}"),
     )

@@ -76,7 +76,7 @@ class Railway(HostingProvider[Service]):
         return deployments.read_state(access)
 
     def switch(self, access: ConnectionConfig, state: HostState[Service], goal: Goal, changes: ChangeSender) -> None:
-        """Request a copy of the release, unless one already serves or is being deployed."""
+        """Ask Railway to redeploy the release in `goal`, unless it is already serving or being deployed."""
         if goal.is_requested(state):
             return
         deployment_id = state.resource.rollback_ids.get(goal.reference)
@@ -92,8 +92,8 @@ class Railway(HostingProvider[Service]):
         )
 
     def review(self, access: ConnectionConfig, state: HostState[Service], goal: Goal) -> ResolvedParameters:
-        """Name the variables that change, as a risk that approvers must accept."""
-        if goal.is_requested(state):
+        """Return the warnings for a rollback to `goal`, and any changed variables as a risk for approvers to accept."""
+        if goal.is_requested(state):  # already serving or being deployed
             return ResolvedParameters()
         service = state.resource
         target_id = service.rollback_ids.get(goal.reference)

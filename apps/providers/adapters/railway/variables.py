@@ -32,7 +32,10 @@ def fetch_variables(access: ConnectionConfig, deployment_ids: Sequence[str]) -> 
 
 
 def describe_differences(current: Variables, target: Variables) -> str:
-    """Name the variables that a switch changes or may change. Return "" if there are none."""
+    """Describe how the environment variables differ, by name only. Return "" if they are the same.
+
+    Railway hides the value of a sealed variable (None here), so it cannot be compared.
+    """
     shared = current.keys() & target.keys()
     sealed = {name for name in shared if current[name] is None or target[name] is None}
     names_by_effect = {

@@ -69,31 +69,35 @@ def read_service_state(access: ConnectionConfig) -> HostState[Service]:
     originals = [deploy for deploy in deploys if references[deploy["id"]] == deploy["id"]]
 
     live = next((references[deploy["id"]] for deploy in deploys if deploy["status"] == "live"), "")
+    # Render lists deploys newest first.
     newer_deploys = list(takewhile(lambda deploy: deploy["status"] != "live", deploys))
     pending = next((references[deploy["id"]] for deploy in newer_deploys if _is_in_progress(deploy)), "")
 
     failures = _collect_failures(newer_deploys, references)
-    failures.pop(live, None)
-    # If a rollback pulled another image than its target had, that target has failed, unless it is being redeployed.
+    failures.pop(live, None)  # a failed redeploy of the live release does not make that release a failure
+    # If an image tag moved, the live rollback runs the wrong image. Its intended target failed, unless being retried.
     missed_target = moved_tags.get(live)
     if missed_target and missed_target != pending:
         failures[missed_target] = MOVED_TAG_MESSAGE
 
     return HostState(
         releases=tuple(_build_release(service, deploy, references) for deploy in originals),
-        serving={live: 100} if live and not service.is_suspended else {},
+        serving={live: 100} if live and not service.is_suspended else {},  # percent of traffic
         desired=pending or live,
         resource=service,
         is_rolling_out=bool(pending),
         failures=failures,
         problem=SUSPENDED_MESSAGE if service.is_suspended else "",
-        is_held=service.supports_auto_deploy and service.auto_deploy_trigger == "off",
+        is_held=service.supports_auto_deploy and service.auto_deploy_trigger == "off",  # new releases are blocked
         is_complete=len(deploys) < PAGE_SIZE,
     )
 
 
 def _collect_failures(deploys: Sequence[Json], references: Mapping[str, str]) -> dict[str, str]:
-    """Return a failure message for each reference whose latest deploy failed. `deploys` is ordered newest first."""
+    """Return a failure message for each release whose latest deploy failed.
+
+    `references` maps each deploy ID to its original's ID, since a rollback creates a copy. `deploys` is newest first.
+    """
     latest_statuses = {references[deploy["id"]]: deploy["status"] for deploy in reversed(deploys)}
     return {
         reference: FAILURE_BY_STATUS[status]
@@ -131,10 +135,10 @@ def _is_in_progress(deploy: Json) -> bool:
 
 
 def _fetch_rollback_targets(access: ConnectionConfig, deploys: Sequence[Json]) -> dict[str, str]:
-    """Return the ID of the deploy that each rollback copied.
+    """Map each rollback's deploy ID to the ID of the deploy that it restored.
 
-    Only events name the target. Without an event, the source identifies it, unless several deploys share that source:
-    they may differ in their environment variables.
+    Render names the target only in "deploy_started" events, which take precedence. Otherwise, the target is the older
+    deploy with the same commit or image, if there is just one: several may differ in their environment variables.
     """
     rollbacks = [deploy for deploy in deploys if deploy.get("trigger") == "rollback"]
     if not rollbacks:
@@ -174,7 +178,11 @@ class DeployReferences(NamedTuple):
 
 
 def _resolve_references(service: Service, targets: Mapping[str, str]) -> DeployReferences:
-    """Map each deploy to the original that it copies, or to itself. `targets` maps rollbacks to their target IDs."""
+    """Map each deploy ID to its original's ID, or to itself. `targets` maps each rollback to the deploy it restored.
+
+    A rollback that pulled a different image, because the tag had moved, is not a copy. `moved_tags` maps such rollbacks
+    to the original that they were meant to restore.
+    """
     references: dict[str, str] = {}
     moved_tags: dict[str, str] = {}
     for deploy_id, deploy in reversed(list(service.deploys.items())):  # oldest first, so originals precede copies
@@ -191,6 +199,7 @@ def _resolve_references(service: Service, targets: Mapping[str, str]) -> DeployR
 
 
 def _build_release(service: Service, deploy: Json, references: Mapping[str, str]) -> HostedDeployment:
+    """Convert an original Render deploy. `references` maps each deploy ID, including copies, to its original's ID."""
     deploy_id = deploy["id"]
     has_served = deploy["status"] in SERVED_STATUSES
     dashboard_url = service.settings.get("dashboardUrl")

@@ -121,9 +121,12 @@ class Render(HostingProvider[Service]):
         return state.resource.supports_auto_deploy and super().should_hold(state, action, reference)
 
     def switch(self, access: ConnectionConfig, state: HostState[Service], goal: Goal, changes: ChangeSender) -> None:
-        """Set auto-deploy, then request the deploy. In this order, a push cannot replace the rollback."""
+        """Turn auto-deploy off if `goal.hold` is set, or else on, and then deploy the release in `goal`.
+
+        Auto-deploy is changed first, so that a push in between cannot replace the rollback.
+        """
         path = get_service_path(access)
-        is_hold_only = goal.action == HOLD_RELEASES.name
+        is_hold_only = goal.action == HOLD_RELEASES.name  # this action blocks new releases and deploys nothing
         if is_hold_only and not state.resource.supports_auto_deploy:
             raise ChangeFailedError(rejected_outcome(f"{NO_AUTO_DEPLOY_MESSAGE} Nothing was changed."))
 
@@ -157,6 +160,7 @@ class Render(HostingProvider[Service]):
 def _build_resource(service: Json) -> DiscoveredResource:
     settings = {"service_id": service["id"]}
     if service.get("autoDeployTrigger") == "checksPass":
+        # Remember the trigger, so that it can be restored after a rollback turns auto-deploy off.
         settings["auto_deploy_trigger"] = "checksPass"
     url = sanitise_url(dig(service, "serviceDetails", "url"))
-    return DiscoveredResource(sanitise_text(service["name"]), settings, url, sanitise_text(service["id"]))
+    return DiscoveredResource(sanitise_text(service["name"]), settings, url, qualifier=sanitise_text(service["id"]))

@@ -16,17 +16,17 @@ NO_AUTO_DEPLOY_MESSAGE = "The service runs a prebuilt image, so the portal canno
 
 
 def review_switch(access: ConnectionConfig, state: HostState[Service], goal: Goal) -> ResolvedParameters:
-    """Return the risks and warnings of a switch, or why it is impossible."""
+    """Return the risks and warnings of deploying the release in `goal`, or the reason why it is impossible."""
     service = state.resource
     if service.is_suspended:
         return ResolvedParameters(refusals=(SUSPENDED_MESSAGE,))
 
-    notes = [("ok", HOLD_MESSAGE)] if goal.hold else []
+    notes = [("ok", HOLD_MESSAGE)] if goal.hold else []  # `hold` turns auto-deploy off
     if auto_deploy_warning := get_auto_deploy_warning(access, service):
         notes.append(("warning", auto_deploy_warning))
 
     risks: list[str] = []
-    if not goal.is_requested(state):
+    if not goal.is_requested(state):  # the release is not yet live or being deployed
         risks = [
             f"Environment variables return to their values in {goal.label}, including any secrets rotated since then. "
             "Render does not report which ones differ.",
@@ -57,10 +57,12 @@ def get_auto_deploy_warning(access: ConnectionConfig, service: Service) -> str:
 
 
 def _list_image_risks(service: Service, goal: Goal) -> Iterator[str]:
+    """Yield a risk if the target names its image by tag, because the tag may now point to another image."""
     target = service.deploys[goal.reference]
     if not (tag := get_image_tag(target)):
         return
     image = sanitise_text(target["image"]["ref"])
+    # Deploys are ordered newest first, so this shows where the tag last pointed.
     latest = next(deploy for deploy in service.deploys.values() if get_image_tag(deploy) == tag)
     if has_different_digest(target, latest):
         yield (
@@ -88,6 +90,7 @@ def _list_scaling_risks(access: ConnectionConfig, service: Service, goal: Goal) 
 
 
 def _list_deploy_warnings(state: HostState[Service], goal: Goal) -> Iterator[str]:
+    """Warn if Render may have deleted the target's build, or may run the pre-deploy command again."""
     service = state.resource
     newer_releases = state.releases[: state.releases.index(goal.release)]  # ordered newest first
     newer_count = sum(1 for release in newer_releases if release.ready)

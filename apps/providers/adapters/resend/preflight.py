@@ -21,7 +21,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         response, status_by_domain = fetch_domain_statuses(access)
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
-    if status_by_domain is None:
+    if status_by_domain is None:  # the key may send emails, but not list domains
         message = "Authenticated. The key has sending access only, as recommended."
         return [Finding("ok", message, "sign-in"), _unverifiable_domain_finding(domain), *_describe_limits(response)]
     findings = [Finding("ok", "Authenticated.", "sign-in"), _check_sender_domain(domain, status_by_domain)]
