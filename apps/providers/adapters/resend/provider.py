@@ -89,7 +89,7 @@ class Resend(Provider):
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Report the state as unreadable: Resend exposes neither our idempotency key nor our tag on an email.
 
-        During planning nothing can have been sent yet, so that case is reported as not sent to avoid a warning.
+        During planning there is no `attempt` and nothing has been sent. Say so, as "unreadable" would cause a warning.
         """
         if not attempt:
             return Observation(ObservedState.OTHER, "No email has been sent yet.")

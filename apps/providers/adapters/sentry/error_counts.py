@@ -36,12 +36,12 @@ class WindowTotal:
 
 def measure_error_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Measure the number of error events in the window. Raises ProviderError."""
-    counts = fetch_bucket_counts(access, parameters, "errors", parameters.get("query") or "")
+    counts = fetch_bucket_counts(access, parameters, dataset="errors", search=parameters.get("query") or "")
     total = sum_window(parameters, counts)
     if total is None:
-        return evaluate_measurement(check, parameters, None)
+        return evaluate_measurement(check, parameters, value=None)  # reports "no data"
 
-    # Zero errors would pass an upper limit even if the application no longer reports any.
+    # A count of zero passes any upper limit ("below"), so make sure that the application still reports errors at all.
     is_zero_against_limit = total.events == 0 and parameters.get("below") is not None
     if is_zero_against_limit and not _has_recent_errors(access, parameters):
         message = "received no errors in the last 24 hours, so the application may have stopped reporting"
@@ -88,12 +88,13 @@ def fetch_bucket_counts(
 
 
 def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) -> WindowTotal | None:
-    """Sum the latest buckets that cover the window. Return None if Sentry has too few.
+    """Sum the latest time buckets that cover the check's window. `counts` is keyed by bucket start in epoch seconds.
 
-    Raises ProviderError if even the latest bucket is stale.
+    Return None if the buckets are too few, too coarse or not contiguous. Raises ProviderError if they are stale.
     """
     window_seconds = _get_window_seconds(parameters)
     bucket_starts = sorted(counts)
+    # Take the bucket length from the data. With fewer than two buckets, assume the length that was requested.
     spacings = [later - earlier for earlier, later in pairwise(bucket_starts)]
     bucket_seconds = min(spacings, default=_choose_interval(parameters))
     bucket_count = math.ceil(window_seconds / bucket_seconds)
@@ -164,7 +165,10 @@ def _choose_interval(parameters: Mapping[str, object]) -> int:
 def _account_for_dropped_errors(
     access: ConnectionConfig, parameters: Mapping[str, Any], result: CheckResult
 ) -> CheckResult:
-    """Downgrade a passing `below` check to unknown if Sentry dropped errors, and add a note to the result."""
+    """Add a note to the result if Sentry dropped errors, which makes its count too low.
+
+    A check that passed an upper limit ("below") can then not be trusted, so it becomes unknown (`passed=None`).
+    """
     window_hours = math.ceil(float(parameters["window_minutes"]) / 60)
     try:
         dropped_count = count_dropped_errors(access, hours=max(1, window_hours))

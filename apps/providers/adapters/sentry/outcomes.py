@@ -27,8 +27,8 @@ def classify_deploy(response: Response, error_text: str, version: str, environme
     """Return the outcome of recording a deploy."""
     operation = f"record a deploy of {version} to {environment}"
     if response.status == 404:
-        message = f"{operation} (release {version} not found; create the release first)"
-        return classify_error_response(response, message, error_text)
+        operation_with_hint = f"{operation} (release {version} not found; create the release first)"
+        return classify_error_response(response, operation_with_hint, error_text)
     if not response.ok:
         return classify_error_response(response, operation, error_text)
     deploy = response.json()

@@ -29,7 +29,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organisation")
         slug = sanitise_text(dig(organisation_payload, "slug"))
         return [
-            Finding("ok", f"Authenticated. Found organisation {slug}.", "sign-in"),
+            Finding("ok", f"Authenticated. Found organisation {slug}.", code="sign-in"),
             *_check_project_and_metrics(access),
             _check_release_scope(organisation_payload),
             *check_webhook_secret(access.credentials, "Sentry"),
@@ -54,34 +54,34 @@ def _check_read_access(access: ConnectionConfig) -> list[Finding]:
                 access,
                 f"{organisation_path(access)}/{endpoint}/",
                 {**query, "project": get_project_id(access)},
-                "Metrics",
+                subject="Metrics",
             )
         except AccessDeniedError as error:
             message = f"{error} Reading metrics requires the “org:read” scope."
-            return [Finding("error", message, "org:read", category=error.category)]
-    return [Finding("ok", "The token can read errors and sessions (org:read).", "org:read")]
+            return [Finding("error", message, code="org:read", category=error.category)]
+    return [Finding("ok", "The token can read errors and sessions (org:read).", code="org:read")]
 
 
 def _check_release_scope(organisation_payload: object) -> Finding:
     """Check the scopes in the organisation response for permission to create releases."""
     scopes = dig(organisation_payload, "access")
     if not isinstance(scopes, list):
-        return Finding("warning", UNKNOWN_SCOPES_MESSAGE, "project:releases")
+        return Finding("warning", UNKNOWN_SCOPES_MESSAGE, code="project:releases")
     if any(str(scope) in RELEASE_SCOPES for scope in scopes):
-        return Finding("ok", "The token can create releases and deploys.", "project:releases")
+        return Finding("ok", "The token can create releases and deploys.", code="project:releases")
     message = "The token cannot create releases or deploys. Add the “project:releases” scope to its integration."
-    return Finding("warning", message, "project:releases")
+    return Finding("warning", message, code="project:releases")
 
 
 def _check_dropped_errors(access: ConnectionConfig) -> list[Finding]:
     try:
         dropped_count = error_counts.count_dropped_errors(access)
     except ProviderError as error:
-        return [Finding("warning", str(error), "quota")]
+        return [Finding("warning", str(error), code="quota")]
     if not dropped_count:
         return []
     message = (
         f"Sentry dropped {dropped_count:.0f} errors in the last hour because of a quota or rate limit, so "
         "error counts are unreliable. Check the organisation's usage and plan."
     )
-    return [Finding("warning", message, "quota")]
+    return [Finding("warning", message, code="quota")]

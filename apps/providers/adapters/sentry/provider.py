@@ -136,17 +136,19 @@ class Sentry(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Observe whether the release, or the deploy with our marker, exists."""
+        """Report whether the release or the deploy that this call creates exists in Sentry."""
         version = call.parameters["version"]
         if call.action == "deploy":
             return self._observe_deploy(access, version, attempt)
         project_slugs = _list_release_projects(access, version)
         if get_project_slug(access) in project_slugs:
             return Observation(
-                ObservedState.DESIRED, f"Release {sanitise_text(version)} exists in Sentry.", {"release": "there"}
+                ObservedState.DESIRED,
+                f"Release {sanitise_text(version)} exists in Sentry.",
+                identity={"release": "there"},
             )
         summary = f"Release {sanitise_text(version)} does not exist in this Sentry project yet."
-        return Observation(ObservedState.OTHER, summary, {"release": "missing"})
+        return Observation(ObservedState.OTHER, summary, identity={"release": "missing"})
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -156,7 +158,7 @@ class Sentry(Provider):
             environment = _get_environment(access, call)
             body = {
                 "environment": environment,
-                "name": attempt.marker[:MAX_DEPLOY_NAME_LENGTH],
+                "name": attempt.marker[:MAX_DEPLOY_NAME_LENGTH],  # a unique ID, to find the deploy again
                 "projects": [get_project_slug(access)],
             }
             response = API.mutate(access, attempt, "POST", f"{release_path(access, version)}deploys/", body=body)
@@ -172,14 +174,15 @@ class Sentry(Provider):
         return ("Releases, deploys and events remain in Sentry.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the URL of the organisation's releases page."""
+        """Return the URL of the organisation's releases page, or "" if the connection has a custom base URL."""
         if access.base_url not in ("", self.default_base_url):
             return ""
         return f"https://sentry.io/organizations/{access.settings.get('organization', '')}/releases/"
 
     def _observe_deploy(self, access: ConnectionConfig, version: str, attempt: AttemptContext | None) -> Observation:
+        """Report whether Sentry has this step's deploy, which is named after the attempt's marker (a unique ID)."""
         if not attempt:
-            return Observation(ObservedState.OTHER, "Nothing has been sent to Sentry yet.", {"sent": "no"})
+            return Observation(ObservedState.OTHER, "Nothing has been sent to Sentry yet.", identity={"sent": "no"})
         deploy_name = attempt.marker[:MAX_DEPLOY_NAME_LENGTH]
         path = f"{release_path(access, version)}deploys/"
         try:
@@ -190,11 +193,11 @@ class Sentry(Provider):
         except AccessDeniedError as error:
             return Observation(ObservedState.UNREADABLE, f"{error} Check that the release exists.", cause=error.cause)
         if deploy_exists:
-            return Observation(ObservedState.DESIRED, "The deploy was found in Sentry.", {"sent": "yes"})
+            return Observation(ObservedState.DESIRED, "The deploy was found in Sentry.", identity={"sent": "yes"})
         return Observation(
             ObservedState.OTHER,
             f"No deploy of {sanitise_text(version)} from this step was found in Sentry.",
-            {"sent": "no"},
+            identity={"sent": "no"},
         )
 
 

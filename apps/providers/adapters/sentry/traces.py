@@ -27,7 +27,7 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     failure_counts = fetch_bucket_counts(
         access, parameters, "spans", _build_search(parameters, HAS_STATUS_FILTER, FAILED_FILTER)
     )
-    # The two series were fetched at different times, so use only the buckets that both have.
+    # Both series are keyed by each time bucket's start. They were fetched at different times, so use shared buckets.
     common_starts = request_counts.keys() & failure_counts.keys()
     total = sum_window(parameters, {start: request_counts[start] for start in common_starts})
     failures = sum_window(parameters, {start: failure_counts[start] for start in common_starts})
@@ -46,7 +46,7 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
             "has a status."
         )
         return unknown_result(f"{message} Check the application's Sentry tracing configuration.")
-    return evaluate_measurement(check, parameters, None)
+    return evaluate_measurement(check, parameters, value=None)  # reports "no data"
 
 
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:

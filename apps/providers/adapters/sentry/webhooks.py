@@ -38,6 +38,7 @@ class SentryHook(WebhookScheme):
 
 
 def _parse_metric_alert(action: object, data: object, metric_alert: Mapping[str, object]) -> Sequence[Alert]:
+    """Parse a Sentry metric alert. `action` is its new status: "critical" or "warning" while it fires."""
     rule = metric_alert.get("alert_rule")
     projects = get_at_path(rule, ("projects",))
     project = projects[0] if isinstance(projects, list) and projects else None

@@ -81,7 +81,7 @@ def format_fact(text: str) -> str:
 def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
     """Return the message's blocks, or an empty list for plain text. Raises SlackObjectFormationError."""
     title = parameters.get("title")
-    facts = parameters.get("facts")
+    facts = parameters.get("facts")  # "Name: value" lines
     link = parameters.get("link")
     if not (title or facts or link):
         return []

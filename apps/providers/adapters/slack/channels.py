@@ -55,7 +55,7 @@ class SlackChannelMixin:
                 bot_user_id = call_read_method(access, "auth.test").get("user_id")
                 if channel.get("creator") == bot_user_id:
                     readings = {"channel": channel["id"]}
-                    return Observation(ObservedState.DESIRED, f"The app created #{name}.", {}, readings)
+                    return Observation(ObservedState.DESIRED, f"The app created #{name}.", readings=readings)
             return Observation(ObservedState.OTHER, f"The app did not create #{name}.")
 
         return capture_observation(self, "a channel", observe_channel)

@@ -23,9 +23,10 @@ class SlackChatMixin:
         return self._call_write_method(access, attempt, "chat.postMessage", content, channel, "post")
 
     def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
-        """Observe whether the message with the attempt's marker exists."""
+        """Report whether the message was posted, by searching for the attempt's marker (a unique ID)."""
 
         def observe_message() -> Observation:
+            # Only the payload's text is needed, to recognise a message that lacks the marker.
             payload = conversation_blocks.build_payload(channel="", message=message, marker="")
             channel = _get_channel(access, message)
             result = find_by_marker(access, channel, attempt, str(payload["text"]), message.thread)
@@ -34,13 +35,13 @@ class SlackChatMixin:
         return capture_observation(self, "a message", observe_message)
 
     def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
-        """Replace a message's content, keeping its marker. `name` is the message's Slack timestamp ID."""
+        """Replace the content of the message whose Slack timestamp ID is `name`."""
 
         def send_update() -> Outcome:
             # chat.update needs a channel ID, not a name.
             resolved_channel_id = resolve_channel_id(access, _get_channel(access, message))
             content = {**conversation_blocks.build_payload(resolved_channel_id, message, attempt.marker), "ts": name}
-            return self._call_write_method(access, attempt, "chat.update", content, resolved_channel_id, "update")
+            return self._call_write_method(access, attempt, "chat.update", content, resolved_channel_id, verb="update")
 
         return capture_outcome(self, "an update", send_update)
 

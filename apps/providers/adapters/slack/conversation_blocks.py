@@ -27,7 +27,10 @@ MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
 
 def build_payload(channel: str, message: Message, marker: str) -> dict[str, object]:
-    """Return the payload shared by chat.postMessage and chat.update. `blocks` is included even if empty."""
+    """Return the payload shared by chat.postMessage and chat.update.
+
+    `marker` is a unique ID for finding the message later. `blocks` is sent even if empty, to clear any old ones.
+    """
     # Leave room for the title, which escaping can make five times longer ("&" becomes "&amp;").
     text = _format_text_with_mentions(message, MAX_TEXT_LENGTH - MAX_TITLE_LENGTH * 5)
     title = escape_text(message.title[:MAX_TITLE_LENGTH])
@@ -81,7 +84,7 @@ def iter_blocks(message: Message) -> Iterator[Block]:
     if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
         yield SectionBlock(text=MarkdownTextObject(text=section_text))
     if message.facts:
-        # Escaping can make a fact five times longer, and the bold markup needs room too.
+        # Facts are "Name: value" lines. Allow five times their length for escaping ("&amp;"), and one more for markup.
         max_raw_length = MAX_FACT_LENGTH // 6
         fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])

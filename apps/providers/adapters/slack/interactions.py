@@ -124,10 +124,11 @@ def _build_permalink(payload: Mapping[str, object], ts: str) -> str:
 def _resolve_tenant(
     payload: Mapping[str, object], enterprise_paths: Paths, workspace_paths: Paths
 ) -> tuple[str, tuple[str, ...]]:
-    """Return the id of the acting user's enterprise or workspace, and the related workspace ids.
+    """Return the ID of the Slack organisation that the user acts in, and its workspace IDs if it is an enterprise.
 
-    In a multi-workspace enterprise, a command reports the workspace where it was typed and a button a different one, so
-    the enterprise id is used. Otherwise it is the workspace of the user, who may be a guest from another company.
+    The paths say where the payload may have each kind of ID, in order of preference. An enterprise ID wins, because the
+    workspace that Slack reports for one user varies between commands and buttons. Otherwise the user's own workspace is
+    used, which for a guest belongs to another company.
     """
     enterprise_ids = _collect_values(payload, enterprise_paths)
     workspace_ids = _collect_values(payload, workspace_paths)

@@ -14,7 +14,7 @@ def observe_update(access: ConnectionConfig, channel: str, call: ActionCall) -> 
     """Observe whether the message has the target content. Raises ProviderError if it cannot be read."""
     message = fetch_message(access, channel, call.parameters["message"])
     text = str(dig(message, "text") or "")
-    # Use a hash: the text may be long, and drift detection only needs to see that it changed.
+    # `identity` is compared between observations to detect outside edits. A hash is enough for that, and stays short.
     content = repr((text, dig(message, "blocks")))
     content_hash = hashlib.sha256(content.encode()).hexdigest()[:32]
     identity = {"message": content_hash}
@@ -36,13 +36,16 @@ def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> d
 
 
 def _build_metadata_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, object]:
-    """Return the digest of the new content, together with the message's existing marker."""
+    """Return an updated message's metadata: a digest of its new content, and its existing marker.
+
+    The marker is the unique ID by which the step that posted the message finds it, so an update must keep it.
+    """
     try:
         current_message = fetch_message(access, channel, call.parameters["message"])
     except ProviderError:
-        current_message = None  # in an unreadable channel the marker could not be found anyway
+        current_message = None  # losing the marker is harmless if the channel cannot be searched anyway
     payload: dict[str, object] = {}
-    if dig(current_message, "metadata", "event_type") == EVENT_TYPE:
+    if dig(current_message, "metadata", "event_type") == EVENT_TYPE:  # the portal wrote this metadata
         marker = dig(current_message, "metadata", "event_payload", "marker")
         if isinstance(marker, str):
             payload["marker"] = marker

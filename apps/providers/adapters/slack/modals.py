@@ -66,7 +66,7 @@ def build_view(dialog: Dialog) -> dict[str, object]:
 
 def _build_message_view(message: Message) -> View:
     untitled_message = replace(message, title="")  # the modal shows the title itself
-    blocks = list(iter_blocks(untitled_message)) or [_build_section(message.text)]
+    blocks = list(iter_blocks(untitled_message)) or [_build_section(message.text)]  # plain text yields no blocks
     title = _truncate(message.title or DEFAULT_TITLE, View.title_max_length)
     return View(type="modal", title=title, close="Close", blocks=blocks)
 

@@ -50,9 +50,9 @@ def call_write_method(
     arguments: Mapping[str, object],
     operation: str,
 ) -> Outcome:
-    """Call a `views.*` or `conversations.*` method once. `operation` completes "the request to …".
+    """Call a `views.*` or `conversations.*` method once. `operation` is a phrase for messages, such as "invite a user".
 
-    The evidence holds the `channel` ID from the response or, if Slack reports a failure, its `error` code.
+    The outcome's `evidence` has the `channel` ID from the response or, if Slack reports a failure, its `error` code.
     """
 
     def send_request() -> Outcome:
@@ -70,7 +70,10 @@ def call_write_method(
 
 
 def _classify_failure(response: Response, body: dict[str, object] | None, subject: str, unchanged: str) -> Outcome:
-    """Classify a 2xx response that is not a success. `unchanged` is a sentence such as "Nothing was posted."."""
+    """Classify a failure that Slack reported with HTTP 2xx. `body` is None if it could not be parsed.
+
+    `unchanged`, such as "Nothing was posted.", is appended to the message if the request certainly had no effect.
+    """
     if body is None:
         return ambiguous_outcome(
             f"Slack returned {response.status} with an invalid response body. {UNKNOWN_EFFECT_MESSAGE}", response

@@ -32,7 +32,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     workspace_name = sanitise_text(body.get("team") or "Slack")
     bot_name = sanitise_text(body.get("user") or "the bot")
     return [
-        Finding("ok", f"Authenticated with {workspace_name} as {bot_name}.", "sign-in"),
+        Finding("ok", f"Authenticated with {workspace_name} as {bot_name}.", code="sign-in"),
         *_check_token_type(access),
         *_check_scopes(access, response.headers.get("x-oauth-scopes", "")),
         *_check_channel(access, access.settings.get("channel", "")),
@@ -45,17 +45,18 @@ def _check_scopes(access: ConnectionConfig, scopes_header: str) -> list[Finding]
     scopes = {scope.strip() for scope in scopes_header.split(",") if scope.strip()}
     if not scopes:
         message = "Slack did not return the app's scopes. Posting requires chat:write."
-        return [Finding("ok", message, "rights")]
+        return [Finding("ok", message, code="rights")]
     if "chat:write" not in scopes:
         message = "The bot cannot post because the app is missing the chat:write scope."
-        return [Finding("error", message, "rights", may_write=False)]
+        return [Finding("error", message, code="rights", may_write=False)]
 
-    findings = [Finding("ok", "The bot can post, reply and edit its messages (chat:write).", "rights", may_write=True)]
-    visibility = access.settings.get(INCIDENT_CHANNELS.name, "")
+    message = "The bot can post, reply and edit its messages (chat:write)."
+    findings = [Finding("ok", message, code="rights", may_write=True)]
+    visibility = access.settings.get(INCIDENT_CHANNELS.name, "")  # whether incident channels are public or private
     create_scope = CREATE_SCOPE_BY_VISIBILITY.get(visibility)
     if create_scope and create_scope not in scopes:
         message = f"A channel per incident requires the {create_scope} scope. Until it is added, incidents use threads."
-        findings.append(Finding("warning", message, "incident-channels"))
+        findings.append(Finding("warning", message, code="incident-channels"))
     return findings
 
 
@@ -64,10 +65,10 @@ def _check_token_type(access: ConnectionConfig) -> list[Finding]:
     token = str(access.credentials.get("bot_token", "")).strip()
     if token.startswith("xoxe."):
         message = "This is a rotating token, which expires after 12 hours. Disable token rotation for the app."
-        return [Finding("warning", message, "expiry", category=ErrorCategory.CREDENTIALS)]
+        return [Finding("warning", message, code="expiry", category=ErrorCategory.CREDENTIALS)]
     if token.startswith("xoxp-"):
         message = "This is a user token, so messages are posted as that user. Use the app's bot token (xoxb-…)."
-        return [Finding("warning", message, "token")]
+        return [Finding("warning", message, code="token")]
     return []
 
 
@@ -75,7 +76,7 @@ def _check_signing_secret(access: ConnectionConfig) -> list[Finding]:
     if access.credentials.get("signing_secret"):
         return []
     message = "Slack buttons and slash commands require a signing secret. Messages can be posted without one."
-    return [Finding("warning", message, "signing-secret")]
+    return [Finding("warning", message, code="signing-secret")]
 
 
 def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
@@ -83,26 +84,25 @@ def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
     try:
         resolved_id = resolve_channel_id(access, channel)
     except ProviderError as error:
-        return [Finding("warning", str(error), "channel")]
+        return [Finding("warning", str(error), code="channel")]
     channel_info: Any = {}
     try:
         channel_info = dig(call_read_method(access, "conversations.info", {"channel": resolved_id}), "channel")
     except AccessDeniedError as error:
-        # Any other denial, such as a missing scope, only hides the channel's details, so the check continues.
+        # Only a missing channel is an error. Other denials, such as a missing scope, merely hide its details.
         if "channel_not_found" in str(error):
             return [Finding.from_error(error, "channel")]
     except ProviderError as error:
-        return [Finding("warning", str(error), "channel")]
+        return [Finding("warning", str(error), code="channel")]
 
     if dig(channel_info, "is_archived"):
-        return [
-            Finding("error", f"Channel {sanitise_text(channel)} is archived. Choose a different channel.", "channel")
-        ]
+        message = f"Channel {sanitise_text(channel)} is archived. Choose a different channel."
+        return [Finding("error", message, code="channel")]
     if dig(channel_info, "is_member") is False:
         message = f"The app is not a member of {sanitise_text(channel)}. Invite the app to the channel."
-        return [Finding("error", message, "channel")]
+        return [Finding("error", message, code="channel")]
     name = sanitise_text(dig(channel_info, "name") or channel)
-    return [Finding("ok", f"Found channel {name}.", "channel"), _check_history_access(access, resolved_id)]
+    return [Finding("ok", f"Found channel {name}.", code="channel"), _check_history_access(access, resolved_id)]
 
 
 def _check_history_access(access: ConnectionConfig, channel: str) -> Finding:

@@ -142,11 +142,11 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Observe whether the message with this step's marker exists, or whether an update has been applied."""
+        """Report whether the update is applied or, for a new message, whether one with our unique ID exists."""
         if call.action == UPDATE.name:
             return message_update.observe_update(access, _get_channel(access, call), call)
         if not attempt:
-            return Observation(ObservedState.OTHER, "The message has not been posted.", {"message": "absent"})
+            return Observation(ObservedState.OTHER, "The message has not been posted.", identity={"message": "absent"})
         text = blocks.build_content(call.parameters)["text"]
         thread = call.parameters.get("thread") or ""
         return find_by_marker(access, _get_channel(access, call), attempt, text, thread).as_observation()
@@ -163,6 +163,7 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
         body = {
             "channel": channel,
             **blocks.build_content(call.parameters),
+            # The marker is a unique ID for finding the message if the response is lost.
             "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": attempt.marker}},
             "unfurl_links": False,
             "unfurl_media": False,
@@ -174,12 +175,13 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify by reading the message back. If the channel is unreadable, rely on Slack's confirmation."""
         observation = self.observe(access, call, attempt)
+        summary = observation.summary
         if observation.state is ObservedState.DESIRED:
-            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-        if observation.state is ObservedState.OTHER:
-            return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
-        message = f"Slack accepted the message, but it could not be verified: {observation.summary}"
-        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+            return Verification(VerificationStatus.SATISFIED, summary, readings=(("done", summary),))
+        if observation.state is ObservedState.OTHER:  # readable, but the message is missing or not yet updated
+            return Verification(VerificationStatus.NOT_YET, summary, readings=(("running", summary),))
+        message = f"Slack accepted the message, but it could not be verified: {summary}"
+        return Verification(VerificationStatus.SATISFIED, message, readings=(("done", message),))
 
     def has_line(self, access: ConnectionConfig) -> bool:
         """Return True if the app-level token for Socket Mode is set."""

@@ -50,9 +50,11 @@ class SearchResult:
     def as_observation(self) -> Observation:
         """Convert to an observation. An ambiguous match counts as unreadable, to prevent a duplicate post."""
         if self.status is SearchStatus.PRESENT:
-            return Observation(ObservedState.DESIRED, self.reason, {"message": "posted"}, {"ts": self.ts})
+            return Observation(
+                ObservedState.DESIRED, self.reason, identity={"message": "posted"}, readings={"ts": self.ts}
+            )
         if self.status is SearchStatus.ABSENT:
-            return Observation(ObservedState.OTHER, self.reason, {"message": "absent"})
+            return Observation(ObservedState.OTHER, self.reason, identity={"message": "absent"})
         return Observation(
             ObservedState.UNREADABLE,
             f"Could not determine whether the message was posted. {self.reason}",
@@ -82,6 +84,8 @@ def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> object:
     for message in _require_messages(body):
         if dig(message, "ts") == ts:
             return message
+
+    # The channel history omits replies in threads.
     try:
         body = call_read_method(access, "conversations.replies", {**base_query, "ts": ts, "limit": 1})
     except AccessDeniedError as error:
@@ -134,7 +138,10 @@ def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dic
 
 
 def _scan_messages(messages: Iterator[object], marker: str, text: str) -> SearchResult:
-    """Return the message with the marker or, failing that, an unmarked message with the same text."""
+    """Find our message by the unique `marker` in its metadata.
+
+    Failing that, a message with the same text and no metadata is reported as a TWIN: it may or may not be ours.
+    """
     fallback = SearchResult(SearchStatus.ABSENT, "No message from this step was found in Slack.")
     for message in messages:
         ts = str(dig(message, "ts") or "")
@@ -148,9 +155,9 @@ def _scan_messages(messages: Iterator[object], marker: str, text: str) -> Search
 
 
 def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: datetime | None) -> Iterator[object]:
-    """Yield the messages of a thread, oldest first, or of a channel, newest first and at least back to `since`.
+    """Yield all messages of `thread`, oldest first. Without one, yield the channel's, from the newest back to `since`.
 
-    Raises ProviderError if more messages remain at the page limit, because one of them could have the marker.
+    Raises ProviderError if some could not be read, so that an incomplete search is never taken for "not found".
     """
     method = "conversations.replies" if thread else "conversations.history"
     max_pages = MAX_THREAD_PAGES if thread else MAX_HISTORY_PAGES
