@@ -38,6 +38,7 @@ def observe_auto_assignment(access: ConnectionConfig, call: ActionCall, attempt:
     if not isinstance(auto_assigns, bool):
         return Observation(ObservedState.UNREADABLE, "Vercel did not report whether auto-promotion is on.")
     text = "New releases go live automatically." if auto_assigns else "New releases must be promoted manually."
+    # The action turns auto-promotion off, so that is the desired state.
     state = ObservedState.OTHER if auto_assigns else ObservedState.DESIRED
     return Observation(state, text, _build_identity(project), {"goes live": auto_assigns}, datetime.now(UTC))
 
@@ -48,7 +49,10 @@ def hold_releases(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 
 
 def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe whether open pages from the deployment still use its server. Raises ProviderError."""
+    """Observe whether skew protection still routes open browser sessions to the old deployment.
+
+    The desired state is that they use the live one. Raises ProviderError.
+    """
     project = production_state.fetch_project(access)
     old_deployment = call.parameters["deployment"]
     hours = production_state.get_skew_protection_hours(project)

@@ -17,8 +17,8 @@ VERCEL_DOMAINS = (".vercel.app", ".now.sh")  # a custom domain is preferred over
 def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """Return the projects sorted by name. Raises ProviderError.
 
-    Without a team, Vercel lists the personal account's projects. Newer accounts have no personal scope, and a
-    team-scoped token sees only its team.
+    This combines the personal account's projects with those of each team. The personal list is unavailable (403 or 404)
+    for newer accounts and team-scoped tokens, which is an error only if there are no teams either.
     """
     personal_response = API.read(access, "/v10/projects", {"limit": PAGE_SIZE})
     if personal_response.status not in (200, 403, 404):
@@ -76,7 +76,7 @@ def _parse_project(project: object, team_id: str, team_name: str) -> DiscoveredR
     if team_id:
         settings["team_id"] = team_id
     name = str(dig(project, "name") or project_id)
-    return DiscoveredResource(name, settings, _get_production_url(project), team_name)
+    return DiscoveredResource(name, settings, url=_get_production_url(project), qualifier=team_name)
 
 
 def _get_production_url(project: object) -> str:

@@ -138,7 +138,7 @@ class Vercel(BaseHostingProvider):
         return past_deployments.list_ready_deployments(access)
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
-        """Return the live deployment and the pin from a single project read. Raises ProviderError."""
+        """Return the live deployment, and the pin that blocks new releases after a rollback. Raises ProviderError."""
         production = production_state.fetch_production(access)
         traffic = rolling_release.fetch_traffic(access)
         live = replace(
@@ -162,7 +162,7 @@ class Vercel(BaseHostingProvider):
         return check_module.run_check(access, call)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
-        """Return the dashboard URL for the action. Vercel prompts for the project, as its URLs use names."""
+        """Return the dashboard URL for the action. It has placeholders, so Vercel asks for the team and project."""
         if access.base_url not in ("", self.default_base_url):
             return ""
         page = DASHBOARD_PAGES.get(call.action, "deployments")

@@ -75,7 +75,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe whether this step's build exists and what state it is in."""
+    """Observe whether this step's build exists. Any build counts as the desired state; `verify` checks its status."""
     source = _resolve_source(access, call)
     identity = {"source": source.name, "build": "absent"}
     build = _find_build_by_meta(access, STEP_META_KEY, attempt.marker) if attempt else None
@@ -100,6 +100,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         **source.request_fields,
         "name": source.project,
         "target": "production",
+        # These tags let the portal find the build again by its step or its run.
         "meta": {"action": "redeploy", STEP_META_KEY: attempt.marker, RUN_META_KEY: attempt.run},
     }
     if _is_staged_only(call):
@@ -241,7 +242,7 @@ def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> obje
 def observe_promotion(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether production serves this run's build. Before it exists, report what is live."""
     build = _find_build_by_meta(access, RUN_META_KEY, attempt.run) if attempt and attempt.run else None
-    # Without a build, the placeholder matches no deployment.
+    # Without a build, pass a description in place of the ID. It matches no deployment, so it is reported as not live.
     deployment_id = client.get_deployment_id(build) if build else "the build of this run"
     return production_switch.observe(access, ActionCall(PROMOTE.name, {"deployment": deployment_id}), attempt)
 

@@ -63,7 +63,11 @@ def _targets_other_deployment(call: ActionCall, canary_id: str) -> bool:
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe the release's progress. The identity key "brings" holds the canary's ID. Raises ProviderError."""
+    """Observe whether the rolling release has been advanced, finished or stopped, as the call requests.
+
+    The canary is the new deployment that gradually receives traffic. Its ID is stored under "brings", so that a
+    different release is detected as drift. Raises ProviderError.
+    """
     target_id = call.parameters.get("deployment") or ""
     release = rolling_release.fetch_active(access)
     canary_id = rolling_release.get_canary_id(release)
@@ -100,6 +104,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         return rejected_outcome("The approved rolling release is no longer in progress. Nothing was sent.")
 
     if call.action == STOP_ROLLING_RELEASE.name:
+        # A rolling release is stopped by rolling back to the deployment that was live before it.
         previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
         if not previous_id:
             return rejected_outcome(

@@ -54,7 +54,10 @@ class VariableComparison:
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Find the build with the value from before the change. Raises ProviderError if it cannot be read."""
+    """Unless the call names a deployment, select the newest build in which the variable had a different value.
+
+    Raises ProviderError if that value cannot be read.
+    """
     name = call.parameters["variable"]
     if call.parameters.get("deployment"):
         return ResolvedParameters()
@@ -75,7 +78,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
             f"{label} has no previous value because {_describe_build(source)} was built without "
             "it. To remove the variable, delete it in Vercel, then redeploy."
         )
-    if previous_value == "":
+    if previous_value == "":  # Vercel returns sensitive values as empty
         raise ManualRestoreRequiredError(
             f"Vercel returned no value of {label} for {_describe_build(source)}. {MANUAL_RESTORE_MESSAGE}"
         )
@@ -181,6 +184,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that restores the previous value, or None if the live deployment did not have it."""
+    # The ID of the deployment that was live before the step, if it was built with the value that the step replaced.
     source = str(baseline.readings.get(SAME_AS_READING) or "")
     if not source or baseline.state is not ObservedState.OTHER:
         return None
@@ -204,7 +208,10 @@ def _build_comment(attempt: AttemptContext) -> str:
 
 
 def _find_recreated_variable(access: ConnectionConfig, name: str, attempt: AttemptContext) -> ProjectVariable | None:
-    """Return the sensitive variable that this step created, or None. Only its comment identifies it."""
+    """Return the sensitive variable that this step created, or None.
+
+    Its value cannot be read back, so it is recognised by the attempt's unique marker in its comment.
+    """
     for variable in variables.list_production_variables(access):
         if variable.name != name or variable.readable:
             continue
@@ -310,7 +317,10 @@ def _find_live_with_value(access: ConnectionConfig, name: str, value: str) -> st
 
 
 def _classify_success_response(response: Response, name: str, operation: str, secret: str) -> Outcome:
-    """Classify a 2xx response. Vercel returns 201 even if nothing was created, with errors under `failed`."""
+    """Classify a 2xx response. Vercel returns 201 even if nothing was created, with errors under `failed`.
+
+    `secret` is the variable's value, which must not appear in the message.
+    """
     body = response.json()
     failures = dig(body, "failed") or []
     if failures:

@@ -124,7 +124,10 @@ def pull_values(access: ConnectionConfig, source_path: str) -> dict[str, str]:
 def _snapshot_deployment(
     access: ConnectionConfig, fingerprint_key: bytes, deployment: str, variables_by_name: dict[str, ProjectVariable]
 ) -> list[Variable]:
-    """Return a deployment's variables. If their values cannot be read, fall back to timestamps only."""
+    """Return the variables that a deployment was built with, each with a fingerprint (keyed hash) of its value.
+
+    `variables_by_name` holds the project's current variables. An unreadable value gets an empty fingerprint.
+    """
     built_at = _fetch_build_time(access, deployment)
     try:
         values = fetch_deployment_values(access, deployment)
@@ -133,7 +136,8 @@ def _snapshot_deployment(
             _build_variable_as_of(name, "", variable, built_at) for name, variable in sorted(variables_by_name.items())
         ]
 
-    # Sensitive values are returned empty or omitted. For a deleted variable, the empty value is the only indication.
+    # Vercel omits sensitive values or returns them empty. A variable that has since been deleted has no type to check,
+    # so treat it as sensitive if its value is empty.
     sensitive_names = {name for name, variable in variables_by_name.items() if not variable.readable}
     deleted_sensitive_names = {name for name, value in values.items() if not value and name not in variables_by_name}
     unreadable_names = sensitive_names | deleted_sensitive_names

@@ -162,7 +162,10 @@ class _AlertReader:
         return values
 
     def _read_labels(self, node: object) -> list[tuple[str, str]]:
-        """Return the labels. The severity and named labels take precedence over those from an object."""
+        """Return the alert's labels. Each configured path gives one named label or, without a name, a set of them.
+
+        The severity and the named labels take precedence over those from a set.
+        """
         severities = self._read_optional(node, "severity_path", "severity")
         named = {"severity": severities[0]} if severities else {}
         unnamed: dict[str, str] = {}
@@ -192,13 +195,16 @@ class _AlertReader:
         return self._read_scalar(node, path, field_name)
 
     def _read_label_set(self, node: object, path: Path) -> dict[str, str]:
-        """Read an object, a list of `{name, value}` objects, or one value that is named after its key."""
+        """Read the labels at a path, which holds an object or a list of `{name, value}` objects.
+
+        Any other value becomes a single label, named after the last segment of the path.
+        """
         value = self._resolve(node, path, "labels")
         pairs: Iterable[tuple[object, object]]
         if isinstance(value, dict):
             pairs = value.items()
         elif isinstance(value, list) and all(isinstance(tag, dict) and "name" in tag for tag in value):
-            # A tag without a value becomes the label "true".
+            # A tag without a value gets the value "true".
             pairs = [(tag["name"], tag.get("value") or True) for tag in value]
         else:
             name = str(path.steps[-1]) if path.steps else "value"

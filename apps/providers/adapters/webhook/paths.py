@@ -51,6 +51,7 @@ class Path:
         return node
 
     def _describe_dead_end(self, position: int, node: object) -> str:
+        """Explain why the path cannot be followed from `node`, the value reached after `position` steps."""
         if position == 0 or isinstance(node, dict):
             return f"“{self}” is missing"
         parent = Path(self.steps[:position], self.from_root)
@@ -103,12 +104,12 @@ def describe_type(node: object) -> str:
 
 
 def _scan_path(text: str, position: int) -> tuple[Path, int]:
-    """Return the path that starts at `position`, and the position after it."""
+    """Parse the path that starts at `position`, such as `alerts[0].title`. Return it and the position after it."""
     steps: list[str | int] = []
     root_prefix = ROOT_PREFIX_RE.match(text, position)
     if root_prefix:
         position = root_prefix.end()
-    elif not text.startswith("[", position):
+    elif not text.startswith("[", position):  # the first name has no leading dot
         name, position = _scan_name(text, position)
         steps.append(name)
     while text.startswith((".", "["), position):
@@ -145,6 +146,7 @@ def _skip_spaces(text: str, position: int) -> int:
 
 
 def _format_step(step: str | int) -> str:
+    """Format one segment of a path as `.name`, `[0]` or `["unusual name"]`."""
     if isinstance(step, str) and PLAIN_NAME_RE.fullmatch(step):
         return f".{step}"
     needs_escaping = not str(step).isprintable()
