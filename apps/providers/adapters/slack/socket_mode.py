@@ -173,14 +173,15 @@ def _compute_accept_header(key: str) -> str:
 
 def _run_watchdog(connection: _GuardedConnection, should_continue: ShouldContinue) -> None:
     """Ping the connection, and stop it when `should_continue` returns False or it stops responding."""
-    while not connection.stopped.wait(PING_SECONDS / 5):
+    check_interval = PING_SECONDS / 5  # check several times per ping, to notice a stop request promptly
+    while not connection.stopped.wait(check_interval):
         if not should_continue():
             connection.stop()
             return
         connection.check_state()
         if not connection.is_active():
             connection.failure_reason = connection.failure_reason or "the connection stopped responding"
-            connection.read_state.terminated = True
+            connection.read_state.terminated = True  # ends the read loop
             return
 
 

@@ -31,7 +31,7 @@ SELECT proname FROM pg_catalog.pg_proc
 def reject_volatile_functions(connection: Connection, query: str) -> None:
     """Raise ProviderError if the query calls a volatile function that is not on the allowlist."""
     function_names = list_called_functions(query)
-    field_names = list_field_names(query)
+    field_names = list_field_names(query)  # Postgres can read `value.name` as the function call `name(value)`
     if not function_names and not field_names:
         return
     parameters = {

@@ -112,8 +112,8 @@ def open_connection(
     """Yield a connection and its watchdog. On exit, any open transaction is rolled back.
 
     `deadline` is a time.monotonic() value; `progress` may request cancellation earlier. Raises NotSentError, and
-    propagates psycopg errors from the block. Only a caller that sends fixed, read-only queries may turn
-    `requires_scripts` off.
+    propagates psycopg errors from the block. With `requires_scripts`, it fails unless this installation allows
+    user-supplied SQL; turn that off only for fixed, read-only queries.
     """
     if requires_scripts and not is_enabled():
         raise NotSentError(f"{DISABLED_MESSAGE} Nothing was sent.")
@@ -127,7 +127,7 @@ def open_connection(
 
 
 def get_historical_config(access: ConnectionConfig, point_in_time: datetime) -> ConnectionConfig | None:
-    """Return the config for a Neon time travel connection as of `point_in_time`, or None without a history host."""
+    """Return a config that reads a Neon database as it was at `point_in_time`, or None if `history_host` is not set."""
     host = access.settings.get("history_host", "").strip()
     if not host:
         return None
@@ -188,19 +188,20 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
         if time.monotonic() >= deadline:
             break
         seconds_available = min(CONNECT_TIMEOUT_SECONDS, deadline - time.monotonic())
-        timeout = max(int(seconds_available), 1)  # psycopg rounds 1 up to 2
+        timeout = max(int(seconds_available), 1)  # whole seconds, and never 0, which would disable the timeout
         target = {"host": host, "port": port, "dbname": database, "hostaddr": str(address), "connect_timeout": timeout}
         try:
             return _connect_to_target(access, target, password)
         except psycopg.Error as error:
             error_text = format_error(access, error)
-            # libpq gives no SQLSTATE for a failed login, but it knows whether the server asked for the password.
+            # libpq gives no SQLSTATE for a failed login. If it got as far as sending the password, assume one.
             if error.pgconn and error.pgconn.used_password:
                 error_class = MisconfiguredError
         except (OSError, ValueError) as error:
             error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))
 
     log(access, f"✕ {error_text}")
+    # A point-in-time connection passes its timestamp as a startup parameter, which poolers reject.
     if access.settings.get(AS_OF_SETTING) and "startup parameter" in error_text:
         error_text += "; the history host must be a direct connection, not a connection pooler"
     raise error_class(f"Could not connect to database {describe_database(access)} ({error_text}). Nothing was changed.")
@@ -226,7 +227,7 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
             gssencmode="disable",
             sslcert="",
             sslkey="",
-            options=access.settings.get(AS_OF_SETTING, ""),
+            options=access.settings.get(AS_OF_SETTING, ""),  # set only to read a past state of a Neon database
             passfile=os.devnull,
             keepalives_idle=5,
             client_encoding="utf8",
@@ -252,6 +253,8 @@ def abort_on_disconnect(connection: Connection) -> None:
     The setting is local to the transaction, because a pooler reuses the connection afterwards.
     """
     setting_name = "client_connection_check_interval"
+    # Selecting from pg_settings does nothing on older servers. Platforms without support reject the value, so a
+    # savepoint keeps that error from aborting the transaction.
     with contextlib.suppress(psycopg.errors.InvalidParameterValue), connection.transaction():
         connection.execute("SELECT set_config(name, '1s', true) FROM pg_settings WHERE name = %s", [setting_name])
 
@@ -267,6 +270,7 @@ def set_timeouts(connection: Connection, *, statement: float, lock: float) -> No
     statement_ms = int(statement * 1000)
     lock_ms = int(lock * 1000)
     idle_ms = statement_ms + IDLE_GRACE_MS
+    # standard_conforming_strings makes the server treat backslashes in strings as the portal's script parser does.
     connection.execute(
         "SELECT set_config('statement_timeout', %s, true), set_config('lock_timeout', %s, true),"
         " set_config('idle_in_transaction_session_timeout', %s, true),"

@@ -28,7 +28,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             connection.cursor(row_factory=dict_row) as cursor,
         ):
             role_info = cursor.execute(ROLE_INFO_QUERY).fetchone() or {}
-            encrypted = connection.pgconn.ssl_in_use  # client-side view: a pooler has a separate server connection
+            # Ask the client library: behind a pooler, the server would report on the pooler's connection instead.
+            encrypted = connection.pgconn.ssl_in_use
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
     text = f"Connected to {describe_database(access)} as {role_info['role']} (Postgres {role_info['version']})."
@@ -42,7 +43,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 def _check_write_access(role_info: dict[str, object]) -> list[Finding]:
     """Report whether the role can write to the database and create the schemas that hold safety copies."""
-    if not is_enabled():
+    if not is_enabled():  # SQL scripts are turned off for this installation, so write access is not needed
         return [Finding("ok", f"The connection only reads the schema. {DISABLED_MESSAGE}", "scripts-disabled")]
     if role_info["standby"]:
         return [Finding("error", "This server is a standby. Connect to the primary.", "rights", may_write=False)]

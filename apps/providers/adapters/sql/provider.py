@@ -239,7 +239,7 @@ class Sql(Provider):
         return handler(access, call, attempt)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Observe again. For a script without a verification query, the confirmed COMMIT is the only evidence."""
+        """Verify by observing the database. RUN_SCRIPT has no verification query, so its COMMIT counts as success."""
         if call.action != RUN_SCRIPT.name:
             return super().verify(access, call, attempt)
         text = "The transaction was committed. Use a check step to verify the result."
@@ -264,7 +264,7 @@ class Sql(Provider):
         return self.run_check(historical_access, call) if historical_access else None
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
-        """Return the sum of a script's timeouts, capped at the action's limit. A copy gets the full limit."""
+        """Return the time limit in seconds: the action's maximum, or for a script the sum of its timeouts if lower."""
         max_seconds = super().call_seconds(access, call)
         if call.action == COPY_TABLES.name:
             return max_seconds

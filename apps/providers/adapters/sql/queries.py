@@ -33,10 +33,14 @@ READ_TIMEOUT_SECONDS = 8.0
 def read_only_connection(
     access: ConnectionConfig, *, timeout_seconds: float = READ_TIMEOUT_SECONDS, requires_scripts: bool = True
 ) -> Iterator[Connection]:
-    """Yield a connection in a read-only transaction. All failures are raised as ProviderError."""
+    """Yield a connection in a read-only transaction. All failures are raised as ProviderError.
+
+    With `requires_scripts`, it fails unless this installation allows user-supplied SQL.
+    """
     deadline = time.monotonic() + timeout_seconds
     try:
         with client.open_connection(access, deadline, requires_scripts=requires_scripts) as (connection, _):
+            # Have the server time out a second before the deadline, at which the socket is shut down.
             client.begin_read_only(connection, timeout_seconds - 1)
             yield connection
     except psycopg.Error as error:
@@ -60,15 +64,14 @@ def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     text = f"The query returned “{_format_value(actual)}”; expected “{_format_value(expected)}”."
     if in_progress:
         text = f"The script is still running. {text}"
+    values = {"value": actual}  # `identity` is compared to detect outside changes; `readings` is for display
     if actual == expected:
-        return Observation(ObservedState.DESIRED, text, identity={"value": actual}, readings={"value": actual})
-    return Observation(
-        ObservedState.OTHER, text, identity={"value": actual}, readings={"value": actual}, in_progress=in_progress
-    )
+        return Observation(ObservedState.DESIRED, text, identity=values, readings=dict(values))
+    return Observation(ObservedState.OTHER, text, identity=values, readings=dict(values), in_progress=in_progress)
 
 
 def observe_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe whether this step has made its copy. A copy from an earlier run is stale and does not count."""
+    """Report whether this step has backed up its tables. Only a copy that carries this step's marker counts."""
     name = call.parameters["copy"]
     tables = call.parameters["tables"]
     with read_only_connection(access) as connection:
@@ -143,7 +146,7 @@ def _list_write_blockers(connection: Connection) -> list[str]:
 
 
 def _has_open_transaction(connection: Connection, attempt: AttemptContext) -> bool:
-    """Return True if an attempt of this step still holds the transaction-level advisory lock."""
+    """Return whether an attempt of this step is still in its transaction, by testing the advisory lock it holds."""
     row = connection.execute(
         "SELECT pg_try_advisory_xact_lock_shared(hashtextextended(%s, 0))", [get_lock_key(attempt)]
     ).fetchone()

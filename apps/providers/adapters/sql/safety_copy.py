@@ -79,7 +79,7 @@ def get_schema_name(name: str) -> str:
 
 
 def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
-    """Return the latest copy with this name, or None."""
+    """Return the latest table backup with this name, or None. Each backup is stored as its own schema."""
     row = connection.execute(
         "SELECT n.oid,"
         " ARRAY(SELECT relname::text FROM pg_class WHERE relnamespace = n.oid AND relkind = 'r' ORDER BY 1),"
@@ -90,7 +90,7 @@ def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
     if row is None:
         return None
     schema_oid, tables, comment = row
-    # `create_copy` stores three lines in the schema's comment. Missing lines read as empty.
+    # The schema's comment has three lines: the creation time, the step's marker and the run. Any may be missing.
     padded_lines = [*comment.split("\n"), "", ""]
     created_text, marker, run, *_ = padded_lines
     return SafetyCopy(schema_oid, tables, created_text, marker, run)
@@ -99,7 +99,7 @@ def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
 def create_copy(
     connection: Connection, name: str, tables: Sequence[str], attempt: AttemptContext, timeout_seconds: float
 ) -> list[str]:
-    """Create the copy in the current transaction and return log lines with each table's row count.
+    """Back up the tables into a new schema, in the current transaction. Return log lines with each table's row count.
 
     An older copy with the same name is renamed. Raises psycopg.Error, or ProviderError if the older copy lacks any of
     these tables.
@@ -115,7 +115,8 @@ def create_copy(
         cursor = connection.execute(sql.SQL("CREATE TABLE {} AS TABLE {}").format(destination, source))
         lines.append(f"{table}: {cursor.rowcount} rows.")
 
-    # `find_copy` and `SafetyCopy.is_recent` parse this comment, including on existing copies. Keep its format.
+    # Record when the copy was made, and by which step (`marker`) and rollback (`run`). `find_copy` and
+    # `SafetyCopy.is_recent` parse this comment, including on existing copies, so keep its format.
     comment = (
         f"Safety copy by the Rollback Portal, made {started_at:%Y-%m-%d %H:%M} UTC\n{attempt.marker}\n{attempt.run}"
     )
@@ -129,7 +130,10 @@ def split_table_name(table: str) -> list[str]:
 
 
 def _rename_older_copy(connection: Connection, name: str, tables: Sequence[str]) -> list[str]:
-    """Rename an earlier run's copy, if there is one, and return a log line with the new name."""
+    """Rename an existing table backup to free its name, and return the log lines.
+
+    Raises ProviderError if it lacks any of `tables`, because the name is then in use for a different set of tables.
+    """
     older_copy = find_copy(connection, name)
     if older_copy is None:
         return []

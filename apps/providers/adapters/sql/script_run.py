@@ -99,7 +99,7 @@ def copy_tables(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
 
     def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
         existing_copy = safety_copy.find_copy(connection, name)
-        if existing_copy and existing_copy.marker == attempt.marker:
+        if existing_copy and existing_copy.marker == attempt.marker:  # the marker identifies this step
             state.result_lines.append(f"Copy “{name}” already exists.")
         else:
             state.result_lines += safety_copy.create_copy(
@@ -169,7 +169,7 @@ def _require_safety_copy(connection: Connection, name: str, run: str) -> None:
 
 
 def get_max_seconds(call: ActionCall) -> float:
-    """Return the sum of all statements' timeouts, or 0 (a short script) if the call sets no statement timeout."""
+    """Return the sum of all statements' timeouts, or 0 (use the default limit) if no statement timeout is set."""
     statement_seconds = float(call.parameters.get("statement_seconds") or 0)
     lock_seconds = float(call.parameters.get("lock_seconds") or DEFAULT_LOCK_SECONDS)
     if not statement_seconds:
@@ -203,13 +203,13 @@ def _commit(access: ConnectionConfig, connection: Connection, state: Transaction
     client.log(access, "→ COMMIT")
     state.commit_sent = True
     status = connection.execute("COMMIT").statusmessage
-    if status != "COMMIT":
+    if status != "COMMIT":  # Postgres answers ROLLBACK if the transaction had already failed
         text = f"The database returned {status} instead of COMMIT. {ROLLED_BACK_MESSAGE}"
         raise TransactionAbortedError(rejected_outcome(text, needs_operator=True))
 
 
 def _require_permit(attempt: AttemptContext) -> None:
-    """Abort the transaction unless the attempt may still proceed. A failing check counts as a denial."""
+    """Abort the transaction if the attempt must stop, such as after a freeze, or if that cannot be determined."""
     try:
         permitted = attempt.permit()
     except Exception:
@@ -226,7 +226,13 @@ def _build_failure_outcome(
     watchdog: Watchdog,
     error: psycopg.Error | TransactionAbortedError,
 ) -> Outcome:
-    """Classify a transaction that failed or was aborted."""
+    """Log a failed or aborted transaction and return its outcome.
+
+    - NOT_SENT: cancelled before COMMIT, so nothing changed.
+    - AMBIGUOUS: COMMIT got no response, so the changes may have been saved.
+    - RETRY_LATER: a transient error or a lost connection rolled it back.
+    - REJECTED: any other database error.
+    """
     if isinstance(error, TransactionAbortedError):
         client.log(access, f"✕ {error.outcome.message}")
         return error.outcome

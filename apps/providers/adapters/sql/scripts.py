@@ -117,7 +117,10 @@ def validate_read_query(query: str) -> str:
 
 
 def list_called_functions(query: str) -> list[str]:
-    """Return the normalised identifiers that precede an opening parenthesis. Raises InvalidScriptError."""
+    """Return the names of the functions that a query may call: the identifiers that are followed by "(".
+
+    Raises InvalidScriptError for an identifier written as U&"...", whose escapes could disguise a function's name.
+    """
     names = []
     previous_name = ""  # empty unless the previous token is an identifier or "&"
     previous_end = -1
@@ -142,7 +145,7 @@ def list_field_names(query: str) -> list[str]:
     for kind, lexeme, _position in tokenize(query):
         if kind == "comment":
             continue
-        if follows_dot and kind in ("word", "name"):
+        if follows_dot and kind in ("word", "name"):  # an unquoted or a quoted identifier
             names.append(_normalize_identifier(kind, lexeme))
         follows_dot = lexeme == "."
     return names
@@ -171,7 +174,10 @@ def _validate_statement(statement: Statement) -> str:
 
 
 def _split_statements(script: str) -> Iterator[Statement]:
-    """Yield each semicolon-separated statement, including empty ones."""
+    """Yield each statement's text and lower-cased words, including empty statements.
+
+    A semicolon ends a statement unless it is inside parentheses or a function's BEGIN ATOMIC ... END body.
+    """
     start = 0
     paren_depth = 0
     atomic_depth = 0  # nesting inside a BEGIN ATOMIC body
@@ -192,7 +198,8 @@ def _split_statements(script: str) -> Iterator[Statement]:
             elif lexeme == ")":
                 paren_depth -= 1
             if not tokens:
-                tokens.append("?")  # a placeholder, so that a later word is not taken for the first keyword
+                # The statement starts with a non-word such as "(". Keep its next word from counting as its verb.
+                tokens.append("?")
     yield Statement(script[start:].strip(), tuple(tokens))
 
 
@@ -209,7 +216,10 @@ def _update_atomic_depth(depth: int, tokens: list[str], word: str) -> int:
 
 
 def tokenize(script: str) -> Iterator[tuple[str, str, int]]:
-    """Yield each token's kind, text and position. Raises InvalidScriptError for unclosed quotes or comments."""
+    """Yield each SQL token's kind, text and position. Raises InvalidScriptError for unclosed quotes or comments.
+
+    The kind is the name of the matching group in _TOKEN_RE; "sign" is any single character that no other group matches.
+    """
     position = 0
     while match := _TOKEN_RE.search(script, position):
         kind = str(match.lastgroup)
@@ -241,7 +251,10 @@ def _find_comment_end(script: str, position: int) -> int:
 
 
 def _normalize_identifier(kind: str, lexeme: str) -> str:
-    """Return an identifier as Postgres stores it, `&` for a Unicode escape marker, or an empty string."""
+    """Return an identifier token as Postgres stores it, or "" for any other token.
+
+    The exception is "&", which is returned as is so that callers can detect a Unicode-escaped U&"name".
+    """
     if kind == "word":
         name = lexeme.lower()
     elif kind == "name":  # a double-quoted identifier

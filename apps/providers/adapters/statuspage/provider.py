@@ -86,7 +86,8 @@ class Statuspage(StatusPageProvider):
             return _observe_component(access, call)
         if call.action == "resolve":
             return _observe_resolution(access, call)
-        if not attempt:  # the target may be created by an earlier step of the run
+        if not attempt:
+            # Nothing has been sent yet. Skip the lookup, since an earlier step may still have to create the incident.
             return Observation(ObservedState.OTHER, "Not posted to the status page yet.", {"written": "no"})
         return _observe_post(access, call, attempt.marker)
 
@@ -116,7 +117,8 @@ class Statuspage(StatusPageProvider):
             "name": params["name"],
             "status": params.get("status") or "investigating",
             **_build_update_body(access, call),
-            "metadata": build_marked_metadata({}, attempt.marker, "create"),
+            # The marker is this step's unique ID, by which a retry can find the incident.
+            "metadata": build_marked_metadata(incident={}, marker=attempt.marker, action="create"),
         }
         if params.get("impact"):
             body["impact_override"] = params["impact"]
@@ -149,6 +151,7 @@ class Statuspage(StatusPageProvider):
         else:
             operation = f"update “{name}”"
             success_message = f"Posted an update to “{name}” in Statuspage."
+            # The marker is this step's unique ID, by which a retry can tell that the update was already posted.
             body["metadata"] = build_marked_metadata(incident, attempt.marker, "update")
             if call.parameters.get("status"):
                 body["status"] = call.parameters["status"]
@@ -188,7 +191,7 @@ def _build_update_body(access: ConnectionConfig, call: ActionCall) -> dict[str, 
 
 
 def _observe_post(access: ConnectionConfig, call: ActionCall, marker: str) -> Observation:
-    """Observe whether this step has created or updated the incident, which then has its marker in the metadata."""
+    """Report whether this step has created or updated the incident. It leaves its unique `marker` in the metadata."""
     if call.action == "create":
         incident = find_incident_by_marker(access, marker)
     else:
