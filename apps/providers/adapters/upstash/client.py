@@ -62,7 +62,7 @@ def run_write_command(access: ConnectionConfig, attempt: AttemptContext, *comman
     """
     response = API.mutate(access, attempt, "POST", "", body=list(command), shown=_format_for_log(command))
     if sync_token := response.headers.get(SYNC_TOKEN_HEADER):
-        _sync_tokens[access.base_url] = sync_token
+        _sync_tokens[access.base_url] = sync_token  # later reads send it, so that replicas include this write
     return response
 
 

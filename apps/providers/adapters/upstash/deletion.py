@@ -50,7 +50,7 @@ class _DeletionAbortedError(Exception):
 def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: str) -> Outcome:
     """Delete every key with the prefix, repeating until a pass finds nothing, for at most three passes.
 
-    If keys still appear in the last pass, it counts as success when that pass found fewer than the first.
+    A cache in use keeps gaining keys. If no pass comes up empty, it is enough that the last found fewer than the first.
     """
     deadline = time.monotonic() + attempt.deadline_seconds * WORK_TIME_FRACTION
     deleted_per_pass: list[int] = []
@@ -150,7 +150,10 @@ def _add_progress(outcome: Outcome, prefix: str, count: int) -> Outcome:
 
 
 def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
-    """Return the outcome of a deletion that stopped between requests, which is safe to resume."""
+    """Return the outcome of a deletion that `error` stopped between requests, after `count` keys were deleted.
+
+    No write has an unknown result, so it is safe to retry, unless access was denied from the start.
+    """
     if count == 0:
         text = f"{error} No keys were deleted."
         if isinstance(error, AccessDeniedError):

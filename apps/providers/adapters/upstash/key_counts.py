@@ -27,7 +27,7 @@ def count_keys(access: ConnectionConfig, prefix: str) -> KeyCount:
             count += len(batch)
     except ScanTimeoutError:
         if not count:
-            raise
+            raise  # "at least 0" would say nothing
         return KeyCount(count, is_complete=False)
     return KeyCount(count, is_complete=True)
 

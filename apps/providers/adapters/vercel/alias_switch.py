@@ -47,18 +47,22 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     now = datetime.now(UTC)
     if response.status == 404:
         text = f"{alias} is not assigned to a deployment."
-        return Observation(ObservedState.OTHER, text, {"serves": NO_DEPLOYMENT}, {alias: NO_DEPLOYMENT}, as_of=now)
+        return Observation(
+            ObservedState.OTHER, text, identity={"serves": NO_DEPLOYMENT}, readings={alias: NO_DEPLOYMENT}, as_of=now
+        )
 
     body = response.json() if response.ok else None
     if redirect := dig(body, "redirect"):
         text = f"{alias} redirects to {redirect} and is not assigned to a deployment."
-        return Observation(ObservedState.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, as_of=now)
+        identity = {"serves": f"redirect {redirect}"}
+        return Observation(ObservedState.OTHER, text, identity, readings={alias: redirect}, as_of=now)
 
     current_id = dig(body, "deploymentId") or dig(body, "deployment", "id")
     if not isinstance(current_id, str):
         raise API.build_read_error(access, response, f"Domain {alias}")
     state = ObservedState.DESIRED if current_id == target_id else ObservedState.OTHER
-    return Observation(state, f"{alias} serves {current_id}.", {"serves": current_id}, {alias: current_id}, as_of=now)
+    text = f"{alias} serves {current_id}."
+    return Observation(state, text, identity={"serves": current_id}, readings={alias: current_id}, as_of=now)
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

@@ -71,7 +71,7 @@ def _parse_deployment(row: object) -> HostedDeployment:
         reference=get_deployment_id(row),
         created_at=parse_timestamp(dig(row, "createdAt") or dig(row, "created"), allow_epoch=True),
         ready=state == "READY" and not is_deleted,
-        served_production=dig(row, "readySubstate") in ("PROMOTED", None),
+        served_production=dig(row, "readySubstate") in ("PROMOTED", None),  # assumed if Vercel omits the substate
         url=str(dig(row, "url") or ""),
         commit=_get_commit_field(meta, "CommitSha"),
         branch=_get_commit_field(meta, "CommitRef"),

@@ -75,8 +75,10 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if current_page != get_target_page(call) and _has_unrelated_draft_changes(rules):
         text += " Vercel has other unpublished routing changes. Publish or discard them first."
     state = ObservedState.DESIRED if _matches_call(rules.live, call) else ObservedState.OTHER
-    # Disabling is valid whichever page is active, because an earlier step of the same plan may have enabled it.
+    # A change of `identity` since planning is reported as drift. When turning maintenance off, use a constant, because
+    # an earlier step of the same plan may have turned it on.
     identity = {"maintenance": current_page} if call.action == MAINTENANCE_ON.name else {"rule": RULE_NAME}
+    # An undo restores these: the page that visitors are redirected to, and the paths that are exempt.
     readings = {"visitors": current_page, "let through": _parse_exempt_paths(rules.live)}
     return Observation(state, text, identity, readings, datetime.now(UTC))
 
@@ -110,13 +112,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that restores the previous maintenance state."""
-    previous_page = str(baseline.readings.get("visitors", ""))
+    previous_page = str(baseline.readings.get("visitors", ""))  # where visitors were redirected, or OFF
     if not previous_page or previous_page == get_target_page(call):
         return None
     if previous_page == OFF:
         return ActionCall(MAINTENANCE_OFF.name, {})
     parameters: dict[str, object] = {"page": previous_page}
-    if exempt_paths := baseline.readings.get("let through"):
+    if exempt_paths := baseline.readings.get("let through"):  # the paths that were not redirected
         parameters["excluded_paths"] = exempt_paths
     return ActionCall(MAINTENANCE_ON.name, parameters)
 
@@ -228,7 +230,7 @@ def _build_source_pattern(call: ActionCall) -> str:
     """
     page = get_target_page(call)
     exempt_patterns = []
-    if page.startswith("/"):
+    if page.startswith("/"):  # a page on this site, as opposed to an external URL
         page_name = page.removeprefix("/").removesuffix(".html").rstrip("/")
         exempt_patterns.append(rf"{re.escape(page_name)}(?:\.html)?/?")
         exempt_patterns.append(STATIC_ASSET_PATTERN)
@@ -248,6 +250,7 @@ def _build_source_pattern(call: ActionCall) -> str:
 def _build_rule(call: ActionCall) -> dict[str, object]:
     page = get_target_page(call)
     description = "Managed by Rollback Portal. Turn off maintenance mode in the portal."
+    # Also list the paths in the description, from which `_parse_exempt_paths` reads them back.
     if exempt_paths := " ".join(_get_exempt_paths(call)):
         description += EXEMPT_PATHS_LABEL + exempt_paths
     return {

@@ -68,7 +68,7 @@ def classify_error(access: ConnectionConfig, response: Response, operation: str,
 
     `secret` is never quoted from Vercel's error text. A 402 means a plan limit.
     """
-    # Credentials are redacted before the text is truncated, which could otherwise leave part of the secret.
+    # Pass the secret as a credential, so that it is redacted before truncation can cut it in half and expose a part.
     access_with_secret = replace(access, credentials={**access.credentials, "request_secret": secret})
     error_text = API.extract_error_text(access_with_secret, response)
     if secret and secret in error_text:  # too short to be redacted

@@ -36,7 +36,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     text = "The project is paused. Visitors see a Vercel error page." if paused else "The project is not paused."
     should_be_paused = call.action == PAUSE.name
     state = ObservedState.DESIRED if paused == should_be_paused else ObservedState.OTHER
-    # When unpausing, a change of the paused state is not drift: an earlier step of the same plan may have paused it.
+    # A change of `identity` since planning is reported as drift. When resuming, leave the paused state out of it,
+    # because an earlier step of the same plan may have paused the project.
     identity = {"paused": paused} if should_be_paused else {"project": dig(body, "id")}
     return Observation(state, text, identity, {"paused": paused}, datetime.now(UTC))
 

@@ -86,6 +86,7 @@ def _check_team_role(access: ConnectionConfig) -> list[Finding]:
         text = f"The token's team role ({role}) is read-only. Grant the “Full Production Deployment” permission."
         return [Finding("error", text, "rights", may_write=False)]
     role_note = f" (role: {role})" if role else ""
+    # An unrecognised role may lack the permission. If Vercel reported no role at all, there is nothing to warn about.
     text = f"The token's permissions cannot be checked in advance{role_note}. It requires “Full Production Deployment”."
     return [Finding("warning" if role else "ok", text, "rights")]
 
@@ -106,7 +107,7 @@ def _check_live_deployment(production: production_state.ProductionState) -> list
         return [Finding("warning", "The project is paused. Visitors see a Vercel error page.", "live")]
     if production.live.moving_to:
         return [Finding("warning", f"Vercel is switching production to {production.live.moving_to}.", "live")]
-    if production.live.addresses and not production.live.reference:
+    if production.live.addresses and not production.live.reference:  # `reference` is empty unless all domains agree
         return [Finding("warning", "The production domains are serving different deployments.", "live")]
     if not production.live.reference:
         return [Finding("warning", "Vercel did not report which deployment is live.", "live")]

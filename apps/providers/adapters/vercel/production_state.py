@@ -58,30 +58,32 @@ class ProductionState:
 
     @property
     def manual_promotion(self) -> bool | None:
-        """Whether releases are promoted manually. None if unknown, or if something else is holding them."""
+        """Whether the team has chosen to promote releases manually, by turning off domain auto-assignment.
+
+        None if unknown. A rollback, a pause or a switch in progress can also turn it off, and so hides their choice.
+        """
         if self.auto_assigns is None:
             return None
-        job_running = self.job is not None and self.job.in_progress
-        if self.pinned or self.paused or job_running:
+        is_switching = self.job is not None and self.job.in_progress
+        if self.pinned or self.paused or is_switching:
             return None
         return not self.auto_assigns
 
     @property
     def pinned(self) -> ProductionPin | None:
-        """The pin that holds production on an older release, or None.
+        """The deployment that a rollback has pinned production to, or None.
 
-        After a rollback, Vercel stops assigning production aliases to new releases until one is promoted. A running or
-        successful job determines the pin, which applies even if some aliases never move. After a failed or skipped
-        job, or one that is no longer reported, the project's rollback description determines it.
+        After a rollback, Vercel stops assigning production domains to new releases until one is promoted.
         """
-        job = self.job
+        job = self.job  # Vercel's latest rollback or promotion
         rollback_job = job if job and job.kind == "rollback" else None
-        is_job_decisive = job is not None and (job.in_progress or job.status == "succeeded")
-        if is_job_decisive:
-            if rollback_job is None:
+        has_job_taken_effect = job is not None and (job.in_progress or job.status == "succeeded")
+        if has_job_taken_effect:  # even if some domains never move
+            if rollback_job is None:  # a promotion lifts the pin
                 return None
             return ProductionPin(rollback_job.target, rollback_job.requested_at, self.reason)
 
+        # The job failed, was skipped or is no longer reported, so rely on the project's own record of a rollback.
         reference = self.live.reference
         if not reference and rollback_job:
             reference = rollback_job.target
@@ -90,9 +92,9 @@ class ProductionState:
         return None
 
     def is_converging_on(self, deployment_id: str) -> bool:
-        """Return True if some aliases point to the deployment and nothing suggests the rest will not follow.
+        """Return True if some domains already serve the deployment and the others can be expected to follow.
 
-        The alias list can lag behind a finished job.
+        `job` is Vercel's latest request to switch the domains. Their list can lag behind even after it has finished.
         """
         if deployment_id not in self.live.addresses.values():
             return False
@@ -163,7 +165,10 @@ def parse_alias_job(alias_request: object) -> AliasJob | None:
 
 
 def fetch_failed_aliases(access: ConnectionConfig, kind: str) -> dict[str, str]:
-    """Return the aliases that the latest job failed to move, with the deployment each still points to."""
+    """Return the domains that the latest switch failed to move, with the deployment that each still serves.
+
+    `kind` is "promote" or "rollback". Vercel serves the two endpoints under different API versions.
+    """
     version = "v1" if kind == "promote" else "v9"
     path = f"/{version}/projects/{client.get_project_segment(access)}/{kind}/aliases"
     query: Query = {"failedOnly": "true", "limit": 20, **client.get_team_query(access)}

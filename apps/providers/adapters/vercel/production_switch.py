@@ -76,15 +76,14 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe which deployment production serves and whether a switch is in progress.
 
-    During a rolling release the aliases stay on the old deployment while visitors get the new one, so a rollback to the
-    old one is complete only when no rolling release is active.
+    The observation's `identity` is compared with earlier ones to detect outside changes. Its `readings` are displayed.
     """
     production = production_state.fetch_production(access)
     live = production.live
     target_id = call.parameters["deployment"]
     if not live.reference and not live.addresses:
         return Observation(ObservedState.UNREADABLE, "Vercel did not report which deployment is live.")
-    readings = dict(live.addresses) or {"production": live.reference}
+    readings = dict(live.addresses) or {"production": live.reference}  # the deployment ID that each domain serves
     now = datetime.now(UTC)
     if live.moving_to:
         readings["moving to"] = live.moving_to
@@ -99,14 +98,17 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         live_id = f"mixed: {', '.join(served_ids)}"
     summary = f"Production is serving {live_id} (source: {live.source})."
     if live_id != target_id:
-        is_converging = not live.reference and production.is_converging_on(target_id)
+        is_converging = not live.reference and production.is_converging_on(target_id)  # some domains have switched
         return Observation(ObservedState.OTHER, summary, {"live": live_id}, readings, now, in_progress=is_converging)
 
+    # The target is live, but a promotion must also lift the block on new releases that a rollback left behind.
     if call.action == PROMOTE.name and production.pinned:
         summary = f"Production is serving {live_id}, but releases are blocked (auto-promotion is off)."
         identity = {"live": live_id, "pinned": production.pinned.reference}
         return Observation(ObservedState.OTHER, summary, identity, readings, now)
     if call.action == ROLLBACK.name:
+        # During a rolling release, the domains stay on the old deployment while visitors get the new one. A rollback
+        # to the old one is therefore complete only when no rolling release is active.
         release = rolling_release.fetch_active(access)
         if release:
             return _observe_active_rollout(live_id, release, readings)
@@ -122,13 +124,14 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         response = API.mutate(access, attempt, "POST", f"/v1/projects/{project_id}/rollback/{target}", query)
         return outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
 
+    # Any other action is a promotion. With rolling releases, that takes two requests: start it, then complete it.
     rollout = _fetch_rollout_state(access)
     if rollout.canary_id == target:  # the target is already being rolled out
         return rolling_release.complete(access, attempt, target)
     path = f"/v10/projects/{project_id}/promote/{target}"
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body={})
     outcome = outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
-    started_rolling_release = rollout.has_stages and response.status == 201
+    started_rolling_release = rollout.has_stages and response.status == 201  # a 202 would mean that it is only queued
     if not started_rolling_release:
         return outcome
     text = f"{outcome.message} This starts a rolling release, which the next attempt completes."
@@ -165,13 +168,13 @@ def _fetch_rollout_state(access: ConnectionConfig) -> RolloutState:
         release = rolling_release.fetch_active(access)
         return RolloutState(has_stages=True, canary_id=rolling_release.get_canary_id(release))
     except ProviderError:
-        return RolloutState()  # a rollout started by the promotion is observed later
+        return RolloutState()  # if the promotion does start a rolling release, a later observation will show it
 
 
 def _observe_active_rollout(live_id: str, release: object, readings: dict[str, str]) -> Observation:
-    """Build the observation for a rolling release that is replacing the target deployment.
+    """Report that a rollback is incomplete, because a rolling release still sends traffic to a canary deployment.
 
-    The canary counts as live, because it is what the rollback reverts regardless of the release's progress.
+    The canary is reported as the live deployment, however little traffic it has, because it is what gets rolled back.
     """
     canary_id = rolling_release.get_canary_id(release)
     readings["rolling release"] = canary_id or "in progress"
