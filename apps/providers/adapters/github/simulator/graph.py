@@ -75,7 +75,7 @@ def _resolve_repository(world: World, request: Request, repository_args: Argumen
 
 
 def _resolve_commit(world: World, request: Request, node_id: str) -> dict[str, object] | None:
-    """Return a commit of the token's organisation, with the merged pull requests that introduced it."""
+    """Resolve a GraphQL commit ID (`C_<sha>`) in the token's organisation, with the pull requests that merged it."""
     state = world.state("github")
     organisation = state["tokens"][get_token(request)]["organisation"]
     for repository in state["repositories"].values():
@@ -102,6 +102,7 @@ def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str
     state = pulls.advance_merge_queue(world, repository, pull)
     event = {"__typename": "AddedToMergeQueueEvent"}
     if state == "removed":
+        # The "queue_fails" setting holds the reason for the removal.
         event = {"__typename": "RemovedFromMergeQueueEvent", "reason": world.settings("github")["queue_fails"]}
     nodes = [event] if "queued" in pull else []
     entry = {"position": 1, "state": "AWAITING_CHECKS"} if state == "enqueued" else None

@@ -102,10 +102,8 @@ def list_comments(world: World, request: Request, owner: str, repo: str, number:
     payloads = [
         _serialize_comment(repository, issue, issue_comment, request.base_url) for issue_comment in issue["comments"]
     ]
-    return paginated_response(
-        request,
-        [issue_comment for issue_comment in payloads if issue_comment["updated_at"] >= request.query_param("since")],
-    )
+    since = request.query_param("since")  # ISO 8601 timestamps compare correctly as strings
+    return paginated_response(request, [payload for payload in payloads if payload["updated_at"] >= since])
 
 
 @ROUTES.add("POST", f"{ISSUES_PATH}/{{number}}/comments")
@@ -209,9 +207,9 @@ def _pull_as_issue(pull: dict[str, Any]) -> Issue:
         "labels": [],
         "assignees": [],
         "reason": None,
-        "closed": pull["merged"],
+        "closed": pull["merged"],  # the merge time, or None
         "comments": [],
-        "pull": 1,
+        "pull": 1,  # flags the issue as a pull request
     }
 
 

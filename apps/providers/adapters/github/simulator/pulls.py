@@ -119,12 +119,13 @@ def merge_pull(world: World, request: Request, owner: str, repo: str, number: st
     head = get_head_sha(repository, pull)
     if pull["state"] != "open" or pull["draft"]:
         raise GitHubApiError(405, "Pull Request is not mergeable")
-    if world.settings("github")["reviews"] and pull["base"] == repository["default_branch"]:
+    requires_review = world.settings("github")["reviews"]
+    if requires_review and pull["base"] == repository["default_branch"]:
         raise GitHubApiError(405, "At least 1 approving review is required by reviewers with write access.")
     if body.get("sha") not in (None, head):
         raise GitHubApiError(409, "Head branch was modified. Review and try the merge again.")
     ref = f"heads/{pull['base']}"
-    rules.enforce(world, request, repository, ref, ["update"], status=405)
+    rules.enforce(world, request, repository, ref, rule_types=["update"], status=405)
     if world.settings("github")["merge_queue"] and pull["base"] == repository["default_branch"]:
         raise GitHubApiError(405, f"Repository rule violations found\n\n{rules.VIOLATION_MESSAGES['merge_queue']}\n\n")
     sha = perform_merge(world, request, repository, pull, body)
@@ -156,16 +157,18 @@ def perform_merge(
 
 
 def advance_merge_queue(world: World, repository: Repository, pull: Pull) -> str:
-    """Return the pull request's queue state: merged, enqueued, removed or an empty string.
+    """Merge the pull request if it has been queued for long enough, and return its merge queue state.
 
-    Side effect: merges the pull request once it has waited long enough.
+    The state is "merged", "enqueued", "removed", or "" if it is neither merged nor queued.
     """
-    if pull["merged"] is None and "queued" in pull:
-        if world.now() - pull["queued"] < world.settings("github")["queue_seconds"]:
+    if pull["merged"] is None and "queued" in pull:  # both keys hold timestamps
+        settings = world.settings("github")
+        seconds_in_queue = world.now() - pull["queued"]
+        if seconds_in_queue < settings["queue_seconds"]:
             return "enqueued"
-        if world.settings("github")["queue_fails"]:
+        if settings["queue_fails"]:
             return "removed"
-        perform_merge(world, None, repository, pull, {})
+        perform_merge(world, request=None, repository=repository, pull=pull, body={})
     return "merged" if pull["merged"] else ""
 
 

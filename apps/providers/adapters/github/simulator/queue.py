@@ -17,7 +17,7 @@ Pull = dict[str, Any]
 
 @ROUTES.add("PUT", MERGE_ASYNC_PATH)
 def enqueue_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Accept a pull request for asynchronous merging. Checks only its own state, not the branch rules."""
+    """Add a pull request to the merge queue. Only the pull request's state is checked, not the branch rules."""
     repository = require_repository(world, request, owner, repo, "write")
     pull = pulls.get_pull_or_404(repository, number)
     body = request.json_object()
@@ -37,7 +37,7 @@ def enqueue_pull(world: World, request: Request, owner: str, repo: str, number: 
 
 @ROUTES.add("GET", f"{MERGE_ASYNC_PATH}/{{uuid}}")
 def get_merge_result(world: World, request: Request, owner: str, repo: str, number: str, uuid: str) -> Response:
-    """Return the result of the merge request. `enqueued` is final once the queue has accepted it."""
+    """Return the status of an asynchronous merge request. It stays "enqueued" even after the queue has merged it."""
     repository = require_repository(world, request, owner, repo)
     pull = pulls.get_pull_or_404(repository, number)
     if "queued" not in pull or uuid != _get_merge_uuid(pull):
@@ -50,13 +50,15 @@ def _serialize_result(pull: Pull, status: str) -> dict[str, object]:
         return {"status": status, "details": {"message": "Merged.", "sha": pull["merge_commit_sha"]}}
     if status == "enqueued":
         return {"status": status, "details": {"message": "Added to the merge queue."}}
-    details = {"uuid": _get_merge_uuid(pull), "merge_method": "default", "merge_action": "default"}
-    pending_details = {
+    details = {
+        "uuid": _get_merge_uuid(pull),
+        "merge_method": "default",
+        "merge_action": "default",
         "message": "The merge is in progress.",
         "expected_head_sha": pull["head_sha"],
         "bypass_rules": False,
     }
-    return {"status": status, "details": {**details, **pending_details}}
+    return {"status": status, "details": details}
 
 
 def _get_merge_uuid(pull: Pull) -> str:

@@ -80,9 +80,10 @@ def update_ref(world: World, request: Request, owner: str, repo: str, ref: str) 
         raise GitHubApiError(422, "Object does not exist")
     old_sha = repository["refs"][ref]
     is_fast_forward = old_sha in history.list_ancestors(repository, sha)
+    rule_types = ["update"] if is_fast_forward else ["update", "non_fast_forward"]
     if not is_fast_forward and not force:
         raise GitHubApiError(422, "Update is not a fast forward")
-    rules.enforce(world, request, repository, ref, ["update"] if is_fast_forward else ["update", "non_fast_forward"])
+    rules.enforce(world, request, repository, ref, rule_types)
     if sha != old_sha:
         repository["refs"][ref] = sha
         request.record_effect(

@@ -26,7 +26,10 @@ ENFORCEMENTS = ("active", "disabled", "evaluate")
 def enforce(
     world: World, request: Request, repository: Repository, ref: str, rule_types: list[str], status: int = 422
 ) -> None:
-    """Raise GitHubApiError if a ruleset or branch protection forbids the operation for this caller."""
+    """Raise GitHubApiError if a ruleset or branch protection forbids the caller's change to `ref`.
+
+    `rule_types` are the rules that the change would violate if they were enabled, such as "update" or "deletion".
+    """
     app_id = get_app_id(world, request)
     for ruleset in list_active_rulesets(repository, ref):
         enforced_types = [rule.get("type") for rule in ruleset["rules"]]
@@ -40,7 +43,7 @@ def enforce(
         return
     if protection["locked"] and "creation" not in rule_types:
         raise GitHubApiError(status, "Cannot change this locked branch")
-    if "non_fast_forward" in rule_types and not protection["force"]:
+    if "non_fast_forward" in rule_types and not protection["force"]:  # "force": force pushes are allowed
         raise GitHubApiError(status, "Cannot force-push to this branch")
 
 
@@ -154,6 +157,7 @@ def serialize_ruleset(
 
 
 def _validate_ruleset(repository: Repository, body: dict[str, object], ruleset_id: int = 0) -> dict[str, object]:
+    """Return the fields to store, or raise a 422. `ruleset_id` is the ruleset being updated, or 0 for a new one."""
     name = str(body.get("name") or "")
     errors = [] if name else ["Name can't be blank"]
     if any(ruleset["name"] == name and ruleset["id"] != ruleset_id for ruleset in repository["rulesets"]):
@@ -168,6 +172,7 @@ def _validate_ruleset(repository: Repository, body: dict[str, object], ruleset_i
 
 
 def _require_rulesets_plan(world: World, request: Request, owner: str, repo: str, permission: str = "") -> Repository:
+    """Return the repository, or raise a 403 if its GitHub billing plan does not include rulesets."""
     repository = require_repository(world, request, owner, repo, permission)
     if world.settings("github")["plan"] == "free" and repository["private"]:
         raise GitHubApiError(403, "Upgrade to GitHub Pro or make this repository public to enable this feature.")

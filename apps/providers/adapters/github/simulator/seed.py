@@ -97,29 +97,29 @@ def build_initial_state(epoch: float) -> State:
     """Seed one repository per organisation, with a merged pull request, tag and deployment per release."""
     state: State = {
         "simulation": default_settings(
-            rights="admin",
-            signs_in_with="fine-grained",
+            rights="admin",  # the token's access level
+            signs_in_with="fine-grained",  # the token type
             expires_in_days=90,
             plan="team",
             sso=False,
-            tells_run=True,
-            knows_return_run_details=True,
-            list_delay_seconds=0,
+            tells_run=True,  # a workflow dispatch may return the run that it created
+            knows_return_run_details=True,  # the dispatch API accepts `return_run_details`
+            list_delay_seconds=0,  # until a new run appears in lists
             run_seconds=60,
             run_conclusion="success",
-            run_waits=False,
+            run_waits=False,  # whether runs wait for a reviewer's approval
             revert_conflicts=False,
             requests_left=4900,
-            reviews=0,
+            reviews=0,  # the number of approving reviews required to merge
             merge_queue="",
             queue_seconds=60,
-            queue_fails="",
+            queue_fails="",  # if set, the reason why the merge queue removes pull requests
             issues=True,
         ),
         "tokens": {},
         "repositories": {},
         "renamed": {},
-        "last_number": 7000,
+        "last_number": 7000,  # the last allocated object ID
     }
     for organisation in ORGANISATIONS:
         add_organisation(state, organisation, epoch)
@@ -127,7 +127,7 @@ def build_initial_state(epoch: float) -> State:
 
 
 def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
-    """Add an organisation with its tokens and repository to the state."""
+    """Add an organisation with its tokens and repository. Its history is dated backwards from the time `epoch`."""
     state["tokens"][get_token(organisation)] = {"organisation": organisation.slug}
     state["tokens"][get_app_token(organisation)] = {"organisation": organisation.slug, "app_id": APP_ID}
     repository: dict[str, Any] = {
@@ -155,7 +155,8 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     )
     repository["refs"]["heads/main"] = root_commit
     for release in sorted(organisation.releases, key=lambda release: release.age, reverse=True):
-        if release.state in ("PROMOTED", "ERROR"):
+        was_deployed = release.state in ("PROMOTED", "ERROR")  # successfully or not
+        if was_deployed:
             _seed_release(state, repository, release, epoch)
 
 
@@ -165,7 +166,10 @@ def get_release_sha(release: Release) -> str:
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
-    """Return one organisation's settings, credentials and objects."""
+    """Return the settings and credentials for connecting to an organisation's simulated repository.
+
+    "objects" lists what the repository contains, such as its tags and workflow file names.
+    """
     repository = state["repositories"][get_full_name(organisation).lower()]
     tags = {
         ref.removeprefix("tags/"): history.peel_tag(repository, sha)
@@ -190,6 +194,7 @@ def _seed_release(state: State, repository: dict[str, Any], release: Release, ep
     timestamp = epoch - release.age
     base = repository["refs"]["heads/main"]
     author = git.build_author(release.author)
+    # A simulated tree holds no files, only the list of release versions that it includes.
     changes = sorted({*history.get_changes(repository, base), release.version})
     tree = history.write_tree(repository, changes)
     commits = release.branch_commits or [(release.author, release.message)]
@@ -228,9 +233,11 @@ def _seed_release(state: State, repository: dict[str, Any], release: Release, ep
 
 
 def _seed_tag(repository: dict[str, Any], release: Release, sha: str, timestamp: float) -> None:
+    """Tag the release's commit, alternating between annotated and lightweight tags."""
     ref = f"tags/{release.version}"
-    # Every second tag is lightweight. Only annotated tags are stored in "tags", and each release has one pull request.
-    is_lightweight = len(repository["tags"]) * 2 >= len(repository["pulls"])
+    annotated_count = len(repository["tags"])  # lightweight tags are stored only as refs
+    release_count = len(repository["pulls"])  # each release has one pull request
+    is_lightweight = annotated_count * 2 >= release_count
     if is_lightweight:
         repository["refs"][ref] = sha
         return
@@ -245,17 +252,23 @@ def _seed_deployment(state: State, repository: dict[str, Any], sha: str, timesta
     conclusion = "failure" if release.state == "ERROR" else "success"
     for workflow in repository["workflows"]:
         if "push" in workflow["on"]:
-            run = {"id": _allocate_id(state), "workflow_id": workflow["id"], "run_number": len(repository["runs"]) + 1}
-            timing = {
+            run = {
+                "id": _allocate_id(state),
+                "workflow_id": workflow["id"],
+                "run_number": len(repository["runs"]) + 1,
                 "created": timestamp,
-                "listed": timestamp,
+                "listed": timestamp,  # when it appears in run lists
                 "ends": finished_at,
-                "waits": False,
+                "waits": False,  # for a reviewer's approval
                 "attempt": 1,
-                "deployed": True,
+                "deployed": True,  # its effects are already applied, so no second deployment is created
+                "branch": "main",
+                "head_sha": sha,
+                "event": "push",
+                "title": release.message,
+                "will": conclusion,  # the conclusion reported once it ends
             }
-            details = {"branch": "main", "head_sha": sha, "event": "push", "title": release.message, "will": conclusion}
-            repository["runs"].append({**run, **timing, **details})
+            repository["runs"].append(run)
 
     deployment_id = _allocate_id(state)
     status = {"id": _allocate_id(state), "state": conclusion, "description": "", "at": finished_at}
@@ -280,7 +293,10 @@ def _build_issue(number: int, title: str, epoch: float) -> dict[str, object]:
 
 
 def _build_workflows() -> list[dict[str, object]]:
+    """Return the GitHub Actions workflows of a simulated repository."""
+
     def build_workflow(workflow_id: int, file_name: str, source: str, **overrides: object) -> dict[str, object]:
+        # Splitting "key: value" lines is enough to read the workflow's names from its YAML.
         yaml_fields = dict(line.split(": ", 1) for line in source.splitlines() if ": " in line)
         path = f".github/workflows/{file_name}"
         fields = {
@@ -291,6 +307,7 @@ def _build_workflows() -> list[dict[str, object]]:
         }
         return {**fields, "text": source, "state": "active", "deploys": False, "inputs": {}, **overrides}
 
+    # The portal passes an identifier in this input, so that it can find the run that it dispatched.
     marker_input = {"rollback_portal": {"default": ""}}
     push_or_manual = ["push", "workflow_dispatch"]
     manual_only = ["workflow_dispatch"]

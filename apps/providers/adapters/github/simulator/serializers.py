@@ -104,7 +104,7 @@ def serialize_repository(
         "visibility": "private" if repository["private"] else "public",
         "archived": repository["archived"],
         "default_branch": repository["default_branch"],
-        "owner": serialize_user(base_url, login, repository["id"] + 1, "Organization"),
+        "owner": serialize_user(base_url, login, user_id=repository["id"] + 1, user_type="Organization"),
         "permissions": {
             **effective_permissions,
             "maintain": effective_permissions["admin"],
