@@ -23,7 +23,7 @@ def has_marker(incident: object, marker: str) -> bool:
 
 
 def build_marked_metadata(incident: object, marker: str, action: str) -> dict[str, object]:
-    """Return the incident's metadata with our marker added, preserving all other entries."""
+    """Return the incident's metadata with `marker` added, by which a retry recognises that `action` was applied."""
     metadata = dig(incident, "metadata")
     if not isinstance(metadata, dict):
         metadata = {}

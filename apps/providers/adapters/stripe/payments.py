@@ -33,7 +33,7 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
         query["starting_after"] = dig(rows[-1], "id")
 
     covered_seconds = window_seconds
-    if charges and has_more:
+    if charges and has_more:  # the list, newest first, was cut short
         oldest_created = dig(charges[-1], "created")
         if isinstance(oldest_created, int):
             covered_seconds = now - oldest_created

@@ -15,7 +15,7 @@ PUBLISHABLE_KEY_MESSAGE = "This is a publishable key, which cannot read the bala
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     api_key = str(access.credentials.get("api_key") or "").strip()
-    if api_key.startswith("pk_"):
+    if api_key.startswith("pk_"):  # a publishable key, which cannot read the account
         return [Finding("error", PUBLISHABLE_KEY_MESSAGE, "key")]
     try:
         body = fetch_balance(access)
@@ -25,7 +25,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     results = [Finding("ok", f"Authenticated. The key can read the {mode} mode balance.", "sign-in")]
     if mode_error := validate_mode(access, body):
         results.append(Finding("error", mode_error, "mode"))
-    if api_key.startswith("sk_"):
+    if api_key.startswith("sk_"):  # an unrestricted secret key, which grants more than the portal needs
         results.append(Finding("warning", SECRET_KEY_MESSAGE, "rights"))
     return results
 

@@ -79,7 +79,7 @@ def restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext)
     error_text = API.extract_error_text(access, response)
     if not response.ok:
         return _classify_error(response, operation, error_text)
-    if error_text:
+    if error_text:  # a success status with an error in the body
         return ambiguous_outcome(
             f"Supabase returned {response.status} with an error: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
         )
@@ -95,7 +95,7 @@ def restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext)
 
 
 def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> None:
-    """Check the project status, the safety copy and the restore target. Raises if the restore cannot start."""
+    """Raise unless the project is active, its current data has been copied, and the restore target is available."""
     status = str(read_restore_prerequisite(lambda: client.fetch_project(access))["status"])
     if status in TRANSIENT_STATUSES:
         text = f"The project is currently {sanitise_text(status)}. Nothing was sent."
@@ -122,18 +122,19 @@ def _build_restore_request(call: ActionCall) -> RestoreRequest:
         backup_id = int(call.parameters["backup"])
         return RestoreRequest("restore", {"id": backup_id}, f"restore the project from backup {backup_id}")
     name = call.parameters["name"]
+    # Supabase's endpoint for restoring to a restore point is called "undo".
     return RestoreRequest("undo", {"name": name}, f"restore the project to restore point {name}")
 
 
 def _wait_for_restore_start(access: ConnectionConfig, attempt: AttemptContext) -> str:
-    """Poll until the restore starts or the wait times out, and return the last project status."""
+    """Poll until the project leaves its ACTIVE status or the wait times out. Return the last status, or ""."""
     deadline = time.monotonic() + min(MAX_START_WAIT_SECONDS, attempt.deadline_seconds * START_WAIT_FRACTION)
     status = ""
     while True:
         try:
             status = sanitise_text(client.fetch_project(access)["status"])
         except ProviderError:
-            return status  # already accepted; `verify` keeps polling
+            return status  # the restore was already accepted, so a failed poll must not fail the step
         if not status.startswith("ACTIVE") or time.monotonic() > deadline:
             return status
         time.sleep(POLL_INTERVAL_SECONDS)

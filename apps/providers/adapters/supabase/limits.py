@@ -76,7 +76,7 @@ def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[
 
 
 def validate_copy_parameters(parameters: Mapping[str, object]) -> str:
-    """Return an error message unless exactly one kind of safety copy is specified, or an empty string."""
+    """Return an error unless the step names exactly one way to preserve the current data before a restore, or ""."""
     name = str(parameters.get("restore_point") or "").strip()
     has_restore_point = bool(name)
     has_manual_backup = bool(parameters.get("manual_backup_taken"))
@@ -99,18 +99,18 @@ def validate_point_name(name: str) -> str:
 
 def get_run_point_name(name: str, attempt: AttemptContext | None) -> str:
     """Return the restore point name with a run suffix, so that each run has a separate restore point."""
-    if not (attempt and attempt.run):
+    if not (attempt and attempt.run):  # there is no run during planning
         return name
     max_prefix_length = MAX_POINT_NAME_LENGTH - RUN_SUFFIX_LENGTH - len("-")
     return f"{name[:max_prefix_length]}-{attempt.run[:RUN_SUFFIX_LENGTH]}"
 
 
 def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, object], attempt: AttemptContext) -> str:
-    """Return an error message if the required restore point is unavailable, or an empty string.
+    """Return an error if the restore point that preserves the current data before a restore is unusable, or else "".
 
     Raises ProviderError.
     """
-    if not parameters.get("restore_point"):
+    if not parameters.get("restore_point"):  # the plan relies on a manual backup instead
         return ""
     name = get_run_point_name(str(parameters["restore_point"]), attempt)
     point = client.fetch_restore_point(access, name)
@@ -135,8 +135,8 @@ def get_data_loss_start(access: ConnectionConfig, call: ActionCall) -> datetime 
 def get_earliest_restart_time(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> datetime | None:
     """Return the time after which Postgres must have started if the restore has run, or None if unknown.
 
-    That is the latest of the run's start, the creation of its safety restore point and the restore target. This run
-    requested the restore, so an earlier Postgres start cannot be its result.
+    A restore restarts Postgres. That cannot have happened before the run started, before its safety restore point was
+    created, or before the time being restored to, so the latest of these is returned.
     """
     run_started_at = attempt.run_started_at - MAX_CLOCK_SKEW if attempt.run_started_at else None
     lower_bounds = [run_started_at]

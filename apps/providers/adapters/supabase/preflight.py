@@ -17,7 +17,8 @@ PERMISSIONS_MESSAGE = (
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     token = str(access.credentials.get("access_token") or "")
-    if token.startswith(("eyJ", "sb_secret_", "sb_publishable_")):
+    is_project_api_key = token.startswith(("eyJ", "sb_secret_", "sb_publishable_"))  # "eyJ" starts a legacy JWT key
+    if is_project_api_key:
         text = "Project API keys are not supported. Use a personal access token (sbp_…) for the Management API."
         return [Finding("error", text, "token")]
     try:

@@ -30,6 +30,7 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
     """Report the project status, which does not reveal whether this particular restore ran."""
     status = sanitise_text(client.fetch_project(access)["status"])
     text = f"The project is {status}. Supabase does not report which restore was applied."
+    # Without an attempt, this is planning, so a running restore cannot be this step's.
     in_progress = attempt is not None and status == "RESTORING"
     return Observation(ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=in_progress)
 
@@ -43,8 +44,10 @@ def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt
     if point is None:
         return Observation(ObservedState.OTHER, f"Restore point {name} does not exist yet.", identity)
     readings = {"status": point.status}
-    # The baseline was read before this step ran. It has a status only if the restore point already existed.
-    if baseline is None or "status" in baseline:
+    # The baseline is what was read before this step sent its request. It is None if nothing was sent yet, and has a
+    # status if the restore point existed then.
+    predates_step = baseline is None or "status" in baseline
+    if predates_step:
         text = f"Restore point {name} predates this step and does not include later writes."
         return Observation(ObservedState.OTHER, text, identity, readings)
     if point.status == "PENDING":

@@ -138,7 +138,10 @@ class Supabase(Provider):
         return (Account.from_names(self.slug, self.address_of(access), project=access.settings.get("project_ref", "")),)
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
-        """Extend the base validation to require a safety copy, valid names and an integer backup ID."""
+        """Extend the base validation with the rules for restore points and backups.
+
+        "name" is the restore point to create or restore to. "restore_point" is the safety copy made before a restore.
+        """
         errors = list(super().validate_action(call))
         if errors:
             return errors
@@ -159,6 +162,7 @@ class Supabase(Provider):
     def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
         """Return the restorable daily backups. Supabase does not report their size. Raises ProviderError."""
         daily_backups = client.fetch_backups(access).daily_backups
+        # Only physical backups can be restored through the API.
         restorable = [backup for backup in daily_backups if backup.physical and backup.status == "COMPLETED"]
         return [
             Backup(str(backup.number), backup.created_at)

@@ -140,7 +140,7 @@ def _check_channel(bot_access: ConnectionConfig, channel: str) -> Finding:
 
 
 def _build_conversation_path(channel: str, message_id: str = "") -> str:
-    """Return the path of a channel, or of a message's thread (the first segment of `message_id`)."""
+    """Return the API path of a channel, or of a message's thread. A reply's `message_id` is "<thread ID>/<own ID>"."""
     root_id, _, _ = message_id.partition("/")
     conversation_id = f"{channel};messageid={root_id}" if message_id else channel
     return f"/v3/conversations/{quote(conversation_id, safe='')}"
@@ -167,7 +167,7 @@ def _get_cloud(access: ConnectionConfig) -> Cloud:
     for cloud in CLOUDS:
         if host.endswith(cloud.host_suffixes):
             return cloud
-    # Any other host is a gateway or simulator which, unlike Microsoft, also serves the login API.
+    # Any other host is a gateway or a simulator, and is expected to serve the login API as well.
     return PUBLIC_CLOUD._replace(login_url=access.base_url.rstrip("/"))
 
 

@@ -37,6 +37,7 @@ def wrap_in_activity(card: dict[str, object]) -> dict[str, object]:
 
 def build_card(message: Message) -> dict[str, object]:
     """Build a message's card. Buttons are links only; a URL on the last line becomes a button."""
+    # The text must have more than the URL, or the card would be left empty.
     text, _, last_line = message.text.rstrip().rpartition("\n")
     ends_with_link = bool(text and URL_RE.fullmatch(last_line))
     if ends_with_link and not message.buttons:
@@ -73,7 +74,7 @@ def get_size_bytes(content: dict[str, object]) -> int:
 
 
 def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -> Iterator[dict[str, object]]:
-    """Yield the card's title, mentions, non-blank text lines and facts."""
+    """Yield the card's title, mentions, non-blank text lines and “Name: value” facts."""
     if message.title:
         yield _build_text_block(message.title, size="Large", weight="Bolder")
     if mentions:
@@ -106,7 +107,7 @@ def _build_text_block(line: str, **style: str) -> dict[str, object]:
 
 def _iter_text_runs(line: str, **style: str) -> Iterator[dict[str, Any]]:
     """Split a line into text runs. Each URL links to itself; everything else is plain text."""
-    if not line:
+    if not line:  # keep an empty line as a single space
         yield _build_text_run(" ", **style)
         return
     end = 0
@@ -137,7 +138,7 @@ def _parse_mentions(mentions: Sequence[str]) -> list[tuple[str, str]]:
             continue
         username, _, _domain = account.partition("@")
         words = MARKUP_RE.sub(" ", name or username).split()
-        display_name = " ".join(words) or "you"
+        display_name = " ".join(words) or "you"  # a mention needs text, even if the name was only markup
         names_by_account.setdefault(account, display_name)
     return list(names_by_account.items())[:MAX_MENTIONS]
 

@@ -21,7 +21,7 @@ class TeamsChatMixin:
     """The Teams adapter's implementation of the chat protocol."""
 
     def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
-        """Post a message. With an app, it can be a thread reply."""
+        """Post a message through the Teams app (bot) if there is one, or else the workflow, which has no threads."""
 
         def post() -> Outcome:
             card = cards.build_truncated_card(message)

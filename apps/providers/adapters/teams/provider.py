@@ -155,7 +155,10 @@ class Teams(TeamsChatMixin, Provider):
         return super().validate_action(call) or _validate_card_content(call.parameters)
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Warn about actions that a workflow cannot perform, and about a channel given by name instead of ID."""
+        """Warn if a workflow webhook cannot perform the action, or if the message would go to another channel.
+
+        A connection uses either a workflow, which only posts to one fixed channel, or an app, which needs a channel ID.
+        """
         uses_app = bot.is_configured(access)
         if call.action != POST.name and not uses_app:
             warning = f"{access.name or self.name} will reject this step. {WORKFLOW_POST_ONLY_MESSAGE}"
@@ -182,8 +185,8 @@ class Teams(TeamsChatMixin, Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report the message as unobservable. During planning, report it as not posted to avoid a warning."""
-        if not attempt:
+        """Report that the portal cannot look up whether a message was posted."""
+        if not attempt:  # planning: nothing was posted yet, and an unreadable state would warn approvers needlessly
             return Observation(ObservedState.OTHER, "The message has not been posted.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 

@@ -66,6 +66,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
                 "workflow instead."
             )
             return [Finding("error", text, "sign-in")]
+        # Probe with GET, which posts nothing. The URL is secret, so a label is logged instead.
         response = API.read(workflow_access, path, shown=REDACTED_URL_LABEL)
         if advice := _get_advice(response):
             raise AccessDeniedError(advice, cause=ErrorCause.from_status(response.status))

@@ -130,8 +130,8 @@ class Twilio(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report the effect as unobservable. During planning, report it as not sent to avoid a warning."""
-        if not attempt:
+        """Report that the portal cannot look up whether a text or call was sent."""
+        if not attempt:  # planning: nothing was sent yet, and an unreadable state would warn approvers needlessly
             return Observation(ObservedState.OTHER, "No SMS or call has been sent yet.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
@@ -193,6 +193,7 @@ def _build_sender_fields(sender: str) -> dict[str, str]:
 
 
 def _build_content_fields(call: ActionCall) -> dict[str, str]:
+    """Return the form field with the SMS text, or with a TwiML script that reads the text aloud twice."""
     text = call.parameters["text"]
     if call.action == TEXT.name:
         return {"Body": text}

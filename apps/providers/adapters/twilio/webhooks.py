@@ -37,7 +37,7 @@ class TwilioHook(WebhookScheme):
         return replace(self, url=url)
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Verify the signature. Twilio may sign the URL with or without the default port."""
+        """Verify Twilio's signature over the URL and the sorted form fields. The URL may include the default port."""
         fields = _parse_form(body)
         signed_fields = ""
         for name in sorted(fields):
