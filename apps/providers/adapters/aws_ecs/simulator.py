@@ -42,7 +42,7 @@ class EcsApp(HostedApp):
     def list_definitions(self) -> list[Record]:
         """Return the task definitions that have not been deleted, oldest first."""
         definitions = [self._render_definition(release) for release in self.releases if release["available"]]
-        definitions += [copy["definition"] for copy in self.state["copies"]]
+        definitions += [copy["definition"] for copy in self.state["copies"]]  # those registered through the API
         return sorted(definitions, key=lambda definition: definition["revision"])
 
     def find_definition(self, name: str) -> Record:
@@ -74,7 +74,8 @@ class EcsApp(HostedApp):
         return self.serving_rollout if is_reverted else self.rollouts[0]
 
     def render_service(self) -> Record:
-        """Return the Service shape."""
+        """Return the service as ECS's DescribeServices reports it."""
+        # The latest (primary) rollout and the one that serves traffic, deduplicated because they are often the same.
         rollouts = {rollout["number"]: rollout for rollout in (self.primary, self.serving_rollout)}
         return {
             "serviceArn": SERVICE_ARN,
@@ -95,10 +96,11 @@ class EcsApp(HostedApp):
     def render_service_deployment(self, rollout: Record) -> Record:
         """Return the ServiceDeploymentBrief shape."""
         status = self.get_status(rollout)
+        has_automatic_rollback = self.state["reverts"]  # the circuit breaker's setting
         names = {
             RolloutStatus.IN_PROGRESS: "IN_PROGRESS",
             RolloutStatus.SUCCEEDED: "SUCCESSFUL",
-            RolloutStatus.FAILED: "ROLLBACK_SUCCESSFUL" if self.state["reverts"] else "STOPPED",
+            RolloutStatus.FAILED: "ROLLBACK_SUCCESSFUL" if has_automatic_rollback else "STOPPED",
             RolloutStatus.CANCELLED: "STOPPED",
         }
         deployment = {
@@ -265,7 +267,7 @@ def dispatch(world: World, request: Request) -> Response:
         raise reject("UnknownOperationException", "The operation is not simulated.")
     is_known_cluster = body.get("cluster", CLUSTER) in (CLUSTER, CLUSTER_ARN)
     if aws.get_signed_region(request) != aws.REGION or not is_known_cluster:
-        if operation == "ListClusters":
+        if operation == "ListClusters":  # other regions exist, but are empty
             return json_response(200, {"clusterArns": []})
         raise reject("ClusterNotFoundException", "Cluster not found.")
 
@@ -283,6 +285,8 @@ def _seed(state: State) -> None:
 
 
 def _flag_release(flag: str) -> ControlAction:
+    """Return a control action that sets `flag`, such as "is_deregistered", on the release with the given version."""
+
     def set_flag(world: World, params: dict[str, object]) -> None:
         for release in world.state(SLUG)["releases"]:
             if release["version"] == params["version"]:

@@ -49,7 +49,7 @@ def list_functions(world: World, request: Request) -> Response:
 
 @ROUTES.add("GET", f"{FUNCTION_PATH}/versions")
 def list_versions(world: World, request: Request, function: str) -> Response:
-    """ListVersionsByFunction: `$LATEST`, then the oldest first, without their state."""
+    """ListVersionsByFunction: list `$LATEST`, then the published versions, oldest first. Like AWS, omit `State`."""
     app = _get_app(world, request, function)
     published = [_render_version(release) for release in reversed(app.releases) if release["available"]]
     versions = [_render_version(app.releases[0], "$LATEST"), *published]
@@ -104,7 +104,10 @@ def update_alias(world: World, request: Request, function: str, alias: str) -> R
 
 @ROUTES.add("GET", "/2019-09-30/functions/{function}/provisioned-concurrency")
 def get_provisioned_concurrency(world: World, request: Request, function: str) -> Response:
-    """GetProvisionedConcurrencyConfig. The alias has provisioned concurrency only if rollouts are slow or failed."""
+    """GetProvisionedConcurrencyConfig: report the latest rollout's progress as the allocation status.
+
+    This is how the simulator represents slow or failed rollouts. With instant, successful ones, there is no config.
+    """
     app = _get_app(world, request, function, request.query_param("Qualifier"))
     status = ALLOCATION_BY_STATUS.get(app.get_status(app.rollouts[0]), "READY")
     if status == "READY" and not app.settings["rollout_seconds"]:
@@ -154,6 +157,7 @@ def _render_version(release: Record, qualifier: str = "") -> Record:
 
 
 def _render_alias(app: HostedApp) -> Record:
+    """Render the alias. It points to the latest rollout's version, and other versions that still serve are weights."""
     rollout = app.rollouts[0]
     weights = {str(number): percent / 100 for number, percent in app.serving.items() if number != rollout["release"]}
     alias: Record = {

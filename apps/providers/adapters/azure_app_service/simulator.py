@@ -106,8 +106,14 @@ def get_config(world: World, request: Request) -> Response:
     app = HostedApp(world, SLUG)
     is_slot = _is_slot(request)
     release = _get_release(app, is_slot=is_slot)
-    runtimes = {"latest": f"DOCKER|shop.azurecr.example/{APP_NAME}:latest", "code": "PYTHON|3.12"}
-    runtime = runtimes.get(app.settings["runtime"], f"DOCKER|{get_image(app, release)}") if release else ""
+    if not release:  # the slot is empty
+        runtime = ""
+    elif app.settings["runtime"] == "code":
+        runtime = "PYTHON|3.12"
+    elif app.settings["runtime"] == "latest":
+        runtime = f"DOCKER|shop.azurecr.example/{APP_NAME}:latest"
+    else:
+        runtime = f"DOCKER|{get_image(app, release)}"
 
     rules = []
     percent = app.settings["routed_percent"]
@@ -173,6 +179,7 @@ def list_differences(world: World, request: Request) -> Response:
 
 @routes.add("POST", f"{APP_PATH}/slotsswap")
 def swap_slots(world: World, request: Request) -> Response:
+    """Start an asynchronous swap that moves the staging slot's release into production."""
     _require_slot(request)
     app = HostedApp(world, SLUG)
     if _is_swapping(app):
@@ -229,15 +236,17 @@ def _get_release(app: HostedApp, *, is_slot: bool) -> Record:
     """Return the release in production, or with `is_slot` in the staging slot. Return {} if the slot is empty."""
     if not is_slot:
         return app.get_release(app.serving_rollout["release"])
-    succeeded = [rollout for rollout in app.rollouts if app.get_status(rollout) is RolloutStatus.SUCCEEDED]
-    latest_rollout = app.rollouts[0]
-    staged = app.state["staged"]
-    if staged["after_rollout"] == len(app.rollouts):  # deployed to the slot since the last swap
+
+    # Each swap is stored as a rollout, newest first. The staging slot's content is derived from them.
+    successful_swaps = [rollout for rollout in app.rollouts if app.get_status(rollout) is RolloutStatus.SUCCEEDED]
+    latest_swap = app.rollouts[0]
+    staged = app.state["staged"]  # the last direct deployment to the slot, with the number of swaps at that time
+    if staged["after_rollout"] == len(app.rollouts):  # there has been no swap since
         number = staged["release"]
-    elif succeeded[0] is latest_rollout:  # a successful swap leaves the replaced release in the slot
-        number = succeeded[1]["release"]
+    elif successful_swaps[0] is latest_swap:  # the slot now has what the swap before it put in production
+        number = successful_swaps[1]["release"]
     else:  # the swap is in progress or has failed, so its release is still in the slot
-        number = latest_rollout["release"]
+        number = latest_swap["release"]
     release = app.get_release(number)
     return release if release["available"] else {}
 
@@ -257,14 +266,16 @@ def _get_operation_id(rollout: Record) -> str:
 
 
 def _render_site(app: HostedApp, *, is_slot: bool) -> dict[str, object]:
-    swapped_at = app.serving_rollout["ends"]
-    modified_at = max(swapped_at, _get_release(app, is_slot=is_slot).get("created", 0))
+    """Render the production site, or with `is_slot` the staging slot, as Azure's Site resource."""
+    swapped_at = app.serving_rollout["ends"]  # each swap is stored as a rollout
+    release = _get_release(app, is_slot=is_slot)  # {} if the slot is empty
+    modified_at = max(swapped_at, release.get("created", 0))
     properties = {
         "state": "Stopped" if is_slot and app.settings["slot_stopped"] else "Running",
         "enabled": True,
         "resourceGroup": RESOURCE_GROUP,
         "defaultHostName": _get_host_name(is_slot=is_slot),
-        "lastModifiedTimeUtc": format_iso_millis(modified_at).removesuffix("Z"),
+        "lastModifiedTimeUtc": format_iso_millis(modified_at).removesuffix("Z"),  # Azure omits the zone here
         "slotSwapStatus": {
             "timestampUtc": format_iso_millis(swapped_at),
             "sourceSlotName": SLOT,

@@ -91,6 +91,7 @@ def _group_minutes_by_period(world: World, body: State, stat: State) -> dict[int
 
 
 def _list_alarms(world: World, names: Sequence[str] | None) -> list[State]:
+    """Return the named alarms, or all. HighErrorRate follows the simulated traffic of the first organisation."""
     slug = ORGANISATIONS[0].slug
     is_firing = build_error_rate_alert(world, slug)["status"] == "firing"
     has_data = any(iter_minutes(world, slug, world.now() - 3 * MINUTE, world.now()))

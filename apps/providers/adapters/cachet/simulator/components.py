@@ -24,7 +24,8 @@ def get_version(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/api/status")
 def get_status(world: World, request: Request) -> Response:
     """Return the overall status, which is operational only if every component is."""
-    all_operational = all(component["status"] == 1 for component in get_page(world, request)["components"].values())
+    components = get_page(world, request)["components"].values()
+    all_operational = all(component["status"] == 1 for component in components)  # 1 is "Operational"
     page_status = "operational" if all_operational else "some_systems_impacted"
     return json_response(200, {"data": {"status": page_status, "message": page_status.replace("_", " ").capitalize()}})
 

@@ -56,7 +56,7 @@ def create_incident(world: World, request: Request) -> Response:
     }
     page["incidents"][str(incident_id)] = incident
     if incident["notifications"]:
-        page["mails"] += 1
+        page["mails"] += 1  # counts the emails that subscribers would have received
     request.record_effect("incident", incident=incident_id, name=incident["name"])
     return json_response(201, {"data": _serialize_incident(incident)})
 
@@ -123,7 +123,7 @@ def create_incident_update(world: World, request: Request, key: str) -> Response
     incident["updates"].append(new_update)
     incident["status"] = new_update["status"]
     if incident["notifications"]:
-        page["mails"] += 1
+        page["mails"] += 1  # counts the emails that subscribers would have received
     request.record_effect("update", incident=incident["id"], status=new_update["status"])
     return json_response(201, {"data": _serialize_update(new_update)})
 
@@ -184,6 +184,7 @@ def _serialize_incident(incident: dict[str, Any], request: Request | None = None
 
 
 def _serialize_update(update: dict[str, Any]) -> dict[str, object]:
+    """Return the update in Cachet's format. Its stored time, "at", serves as both timestamps."""
     attributes = {name: value for name, value in update.items() if name != "at"}
     attributes["status"] = {"human": INCIDENT_LABELS[update["status"]], "value": update["status"]}
     timestamps = {name: serialize_timestamp(update["at"]) for name in ("created", "updated")}

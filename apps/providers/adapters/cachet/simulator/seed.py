@@ -35,6 +35,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 
 
 def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
+    """Seed a page with operational components (status 1). The Motion Mavericks demo also gets an open incident."""
     components = {
         str(number): {"id": number, "name": name, "description": "", "status": 1, "order": number, "enabled": True}
         for number, name in enumerate(COMPONENT_NAMES, start=1)
@@ -45,13 +46,13 @@ def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
             "id": 1,
             "guid": "6f1c9a52-0001-4c1e-9d3a-0c5a8f7b2e11",
             "name": "Digests are late",
-            "status": 1,
+            "status": 1,  # investigating
             "message": "We are investigating this issue.",
             "visible": True,
             "stickied": False,
             "notifications": True,
             "at": epoch - 3600,
-            "components": {"1": 2},
+            "components": {"1": 2},  # component 1 has status 2, "Performance issues"
             "meta": {},
             "updates": [],
         }

@@ -42,7 +42,8 @@ def count_users(world: World, request: Request) -> Response:
 @ROUTES.add("GET", "/v1/users")
 def list_users(world: World, request: Request) -> Response:
     """Return a page of users as a bare array."""
-    limit, offset = request.int_query_param("limit", 10), request.int_query_param("offset", 0)
+    limit = request.int_query_param("limit", 10)
+    offset = request.int_query_param("offset", 0)
     if not 1 <= limit <= 500 or offset < 0:
         raise HttpError(
             build_error_response(ErrorDetails(422, "limit must be between 1 and 500 and offset not negative"))

@@ -90,7 +90,7 @@ def update_traffic(world: World, request: Request) -> Response:
         raise _reject(409, f"Conflict for resource '{APP_NAME}': the version has changed.")
 
     targets = [_parse_target(target) for target in body.get("traffic", [])]
-    shares = Counter[int]()
+    shares = Counter[int]()  # traffic percentages by release number
     for target in targets:
         if target["type"] == LATEST:
             number = resources.get_latest_ready(app)["number"]
@@ -103,6 +103,7 @@ def update_traffic(world: World, request: Request) -> Response:
     if _is_mutating(request):
         follows_latest = any(target["type"] == LATEST and target.get("percent") for target in targets)
         app.state["held"] = not follows_latest  # pinned: new revisions get no traffic
+        # Store the tags separately and without percentages, which the rollout below records.
         app.state["tags"] = [dict(target) for target in targets if target.get("tag")]
         for tagged_target in app.state["tags"]:
             tagged_target.pop("percent", None)
@@ -146,7 +147,10 @@ def _seed(state: State) -> None:
 
 
 def _with_pin(action: ControlAction) -> ControlAction:
-    """Wrap a control action so that it also pins the service, as routing to named revisions does on Cloud Run."""
+    """Wrap a control action so that it also pins the service ("held"): new revisions then get no traffic.
+
+    Cloud Run behaves that way once traffic is routed to revisions by name.
+    """
 
     def pin_and_run(world: World, params: dict[str, object]) -> object:
         world.state(SLUG)["held"] = True
@@ -156,13 +160,14 @@ def _with_pin(action: ControlAction) -> ControlAction:
 
 
 def _with_move_to_latest(hold: ControlAction) -> ControlAction:
-    """Wrap the shared `hold` action. Removing a pin sends all traffic to the latest revision."""
+    """Wrap the `hold` control action, which pins traffic, so that unpinning sends it all to the latest revision."""
 
     def move_and_run(world: World, params: dict[str, object]) -> object:
         app = HostedApp(world, SLUG)
-        latest = {resources.get_latest_ready(app)["number"]: 100}
-        if not params["held"] and app.serving != latest:
-            app.start_rollout(latest)
+        all_to_latest = {resources.get_latest_ready(app)["number"]: 100}  # percentages by release number
+        is_unpinning = not params["held"]
+        if is_unpinning and app.serving != all_to_latest:
+            app.start_rollout(all_to_latest)
         return hold(world, params)
 
     return move_and_run

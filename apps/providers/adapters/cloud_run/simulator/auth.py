@@ -23,6 +23,7 @@ routes = Routes()
 
 def _build_dummy_key() -> rsa.RSAPrivateKey:
     """Build the key from fixed primes, so that every process has the same one and no key file is committed."""
+    # Two 1024-bit primes, written compactly as a round number plus an offset.
     p = (3 << 1022) + 1037
     q = (7 << 1021) + 309
     public_exponent = 65537

@@ -29,8 +29,10 @@ def list_releases(app: HostedApp) -> list[Record]:
 def get_startup_status(app: HostedApp, release: Record) -> RolloutStatus:
     """Return the status of the rollout that created the revision. One created without traffic is ready at once."""
     for rollout in app.rollouts:
-        if rollout["release"] == release["number"] and rollout["started"] == release["created"]:
+        created_revision = rollout["release"] == release["number"] and rollout["started"] == release["created"]
+        if created_revision:
             status = app.get_status(rollout)
+            # CONDITION_STATES covers in progress and failed. A cancelled rollout still leaves a ready revision.
             return status if status in CONDITION_STATES else RolloutStatus.SUCCEEDED
     return RolloutStatus.SUCCEEDED
 
@@ -70,14 +72,15 @@ def render_service(app: HostedApp) -> dict[str, object]:
     latest_ready = get_latest_ready(app)
     status = app.get_status(latest_rollout)
     generation = get_generation(app)
+    observed_generation = generation if status is RolloutStatus.SUCCEEDED else generation - 1  # lags until success
     service: dict[str, object] = {
         "name": SERVICE,
         "uid": str(uuid5(NAMESPACE_URL, SERVICE)),
         "generation": str(generation),
-        "observedGeneration": str(generation if status is RolloutStatus.SUCCEEDED else generation - 1),
+        "observedGeneration": str(observed_generation),
         "template": {"containers": [_render_container(latest_created)]},
-        "traffic": _render_traffic(app, latest_rollout, latest_created),
-        "trafficStatuses": _render_traffic(app, app.serving_rollout, latest_ready),
+        "traffic": _render_traffic(app, latest_rollout, latest=latest_created),  # as requested
+        "trafficStatuses": _render_traffic(app, app.serving_rollout, latest=latest_ready),  # as actually served
         "terminalCondition": _render_condition(status),
         "latestReadyRevision": f"{SERVICE}/revisions/{get_revision_name(app, latest_ready)}",
         "latestCreatedRevision": f"{SERVICE}/revisions/{get_revision_name(app, latest_created)}",
@@ -90,7 +93,10 @@ def render_service(app: HostedApp) -> dict[str, object]:
 
 
 def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dict[str, object]]:
-    """Render a rollout's shares as traffic targets. Unless the service is pinned, the latest revision is LATEST."""
+    """Render a rollout's traffic split as Cloud Run traffic targets, followed by the targets that only define a tag.
+
+    A pinned service names every revision. Otherwise `latest` and the latest ready revision have the type LATEST.
+    """
     is_pinned = app.state["held"]
     latest_numbers = () if is_pinned else (latest["number"], get_latest_ready(app)["number"])
     targets: list[dict[str, object]] = []
@@ -105,9 +111,10 @@ def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dic
 
 def _render_container(release: Record) -> dict[str, object]:
     secret = {"name": "DATABASE_URL", "valueSource": {"secretKeyRef": {"secret": "database", "version": "latest"}}}
+    variables = [{"name": name, "value": value} for name, value in release["variables"].items()]
     return {
         "image": f"{REGION}-docker.pkg.dev/{PROJECT}/apps/{APP_NAME}:{release['version']}@{release['digest']}",
-        "env": [*({"name": name, "value": value} for name, value in release["variables"].items()), secret],
+        "env": [*variables, secret],
         "ports": [{"name": "http1", "containerPort": 8080}],
     }
 

@@ -48,11 +48,12 @@ def verify_token(world: World, request: Request) -> Response:
 
 
 def add_release(world: World, params: dict[str, Any]) -> dict[str, object]:
+    """Control action: add a release with the fields in `params`, and send it all traffic unless `deploy` is false."""
     app = hosted_app.HostedApp(world, SLUG)
     release = hosted_app.add_release(app.state, params["version"], app.now)
     release.update(params)
     if params.get("deploy", True):
-        app.start_rollout({release["number"]: 100}, "deploy")
+        app.start_rollout({release["number"]: 100}, trigger="deploy")
     return {"reference": get_reference(app, release)}
 
 

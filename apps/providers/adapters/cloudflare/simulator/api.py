@@ -31,7 +31,7 @@ def get_reference(app: HostedApp, release: Record) -> str:
 
 
 def get_app(world: World, product: str, name: str = APP_NAME) -> HostedApp:
-    """Return the application, if the token may use the product and the name is right."""
+    """Return the app. Responds with 403 if the token lacks `product` ("pages" or "workers"), or 404 if unknown."""
     app = HostedApp(world, SLUG)
     if product not in app.settings["products"]:
         raise HttpError(error_response(ErrorDetails(403, "Authentication error")))

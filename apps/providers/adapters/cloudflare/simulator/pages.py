@@ -48,7 +48,8 @@ def roll_back(world: World, request: Request, name: str, deployment_id: str) -> 
 
 
 def _paginate(request: Request, records: list[Record], max_size: int) -> list[Record]:
-    size, page = request.int_query_param("per_page", max_size), request.int_query_param("page", 1)
+    size = request.int_query_param("per_page", max_size)
+    page = request.int_query_param("page", 1)
     if size > max_size:
         raise MalformedRequestError("Invalid list options provided.")
     return records[(page - 1) * size : page * size]
@@ -70,7 +71,10 @@ def _render_deployment(app: HostedApp, release: Record, request: Request) -> Rec
     created = format_iso_millis(release["created"])
     source = {"branch": "main", "commit_hash": release["commit"], "commit_message": f"Release {release['version']}"}
     variables = {key: {"type": "plain_text", "value": value} for key, value in release["variables"].items()}
-    secrets = {release["secret"]: {"type": "secret_text", "value": ""}} if "secret" in release else {}
+    secrets = {}
+    if "secret" in release:
+        secret_name = release["secret"]
+        secrets[secret_name] = {"type": "secret_text", "value": ""}  # a secret's value is never returned
     status = release.get("status", "success")
     return {
         "id": reference,

@@ -57,7 +57,11 @@ def list_deployments(world: World, request: Request, name: str) -> Response:
 
 @ROUTES.add("POST", f"{SCRIPT_PATH}/deployments")
 def create_deployment(world: World, request: Request, name: str) -> Response:
-    """Deploy versions, unless a migration or, without `force`, a secret change lies between them and the live one."""
+    """Split the traffic between Worker versions.
+
+    A version is rejected if it differs from the live one in its Durable Object migration or, unless `force` is set,
+    in its secrets.
+    """
     app = get_app(world, "workers", name)
     body = request.json_object()
     shares = {get_release(app, share["version_id"])["number"]: share["percentage"] for share in body["versions"]}

@@ -40,9 +40,11 @@ def build_error_response(error: ErrorDetails) -> Response:
 
 
 def add_documents(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: customers add documents to a table."""
-    rows = get_deployment(world, params["organisation"])["tables"].setdefault(params["table"], [])
-    rows += [build_document(f"new{len(rows) + number}") for number in range(int(params["count"]))]
+    """Control action: add `count` documents to a table, as the application's users would."""
+    deployment = get_deployment(world, params["organisation"])
+    rows = deployment["tables"].setdefault(params["table"], [])
+    for _ in range(int(params["count"])):
+        rows.append(build_document(f"new{len(rows)}"))
     return {"documents": len(rows)}
 
 

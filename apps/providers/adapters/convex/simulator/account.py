@@ -23,7 +23,7 @@ def get_deploy_key(request: Request) -> str:
 
 
 def authenticate(world: World, request: Request) -> Response | None:
-    """Reject an invalid deploy key on any endpoint. Pipeline endpoints require their own token."""
+    """Return a 401 for an invalid deploy key, or None. The simulated GitHub endpoints (/repos/) use their own token."""
     state = world.state("convex")
     if request.path.startswith("/repos/"):
         is_valid = request.bearer_token() in state["pipeline_tokens"]
@@ -39,7 +39,7 @@ def require_deployment(world: World, request: Request, *, public: bool = False) 
     key = get_deploy_key(request)
     if not key and not public:
         raise api_error(403, "MissingDeployKey", "You do not have permission to perform this operation.")
-    organisation = world.state("convex")["keys"].get(key, DERRIMUT.slug)
+    organisation = world.state("convex")["keys"].get(key, DERRIMUT.slug)  # without a key, a default demo organisation
     deployment = get_deployment(world, organisation)
     apply_due_changes(world, deployment)
     return deployment

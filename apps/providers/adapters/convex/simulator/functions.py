@@ -96,20 +96,22 @@ def call_function(world: World, request: Request) -> Response:
         payload: dict[str, object] = {"status": "error", "errorMessage": f"[Request ID: 5f1a] {error}", "logLines": []}
         if error.data is not None:
             payload["errorData"] = error.data
-        return json_response(int(world.settings("convex")["failed_status"]), payload)
+        error_status = int(world.settings("convex")["failed_status"])  # configurable: Convex uses both 200 and 560
+        return json_response(error_status, payload)
     use_convex_encoding = body.get("format") == "convex_encoded_json"
     return json_response(200, {"status": "success", "value": _encode_value(value, use_convex_encoding), "logLines": []})
 
 
 def _run_function(world: World, request: Request, name: str, args: dict[str, object]) -> object:
+    """Run a simulated public or system function by its path, such as "users:add". Raises FunctionError."""
     deployment = require_deployment(world, request, public=True)
     if deployment.get("paused") and not name.startswith("_system/"):
         raise FunctionError(f"Server Error\n{PAUSED_MESSAGE}")
-    if name in deployment["broken"]:
+    if name in deployment["broken"]:  # functions that a control action has set to fail
         raise FunctionError("Server Error\nUncaught TypeError: Cannot read properties of undefined", {"kind": "broken"})
     if name in PUBLIC_FUNCTIONS:
         return PUBLIC_FUNCTIONS[name](world, request, deployment, args)
-    name = name.removesuffix(":default")
+    name = name.removesuffix(":default")  # "module:default" and "module" name the same default export
     # System functions are hidden from callers without a deploy key.
     if name not in SYSTEM_FUNCTIONS or not get_deploy_key(request):
         raise FunctionError(
@@ -124,6 +126,7 @@ def _get_user_by_clerk_id(
     clerk_id = args.get("clerkId")
     if not isinstance(clerk_id, str):
         raise FunctionError("ArgumentValidationError: Object is missing the required field `clerkId`.")
+    # Simulated users have no separate Clerk ID, so their name stands in for it.
     return next((user for user in deployment["tables"].get("users", []) if user["name"] == clerk_id), None)
 
 
@@ -143,12 +146,13 @@ PUBLIC_FUNCTIONS = {
 
 
 def _get_latest_export(deployment: Deployment, args: dict[str, object]) -> dict[str, object] | None:
+    """Return the status of the latest snapshot export, under a fixed dummy ID, or None if there is none."""
     if not deployment["exports"]:
         return None
     export = deployment["exports"][-1]
     if export["state"] != "completed":
         return {"_id": "x17", "state": export["state"], "requestor": "snapshotExport"}
-    timestamp_ns = int(export["name"])
+    timestamp_ns = int(export["name"])  # an export is named after its timestamp
     return {"_id": "x17", "state": "completed", "start_ts": Int64(timestamp_ns), "complete_ts": Int64(timestamp_ns + 1)}
 
 
@@ -207,7 +211,7 @@ def _get_api_spec(deployment: Deployment, args: dict[str, object]) -> list[dict[
     signature = {"args": {"type": "any"}, "returns": {"type": "any"}, "visibility": {"kind": "public"}}
     return [
         {
-            "identifier": name.replace(":", ".js:"),
+            "identifier": name.replace(":", ".js:"),  # "users:add" becomes "users.js:add"
             "functionType": "Mutation" if name == "users:add" else "Query",
             **signature,
         }

@@ -32,6 +32,7 @@ def dispatch_workflow(world: World, request: Request, owner: str, repository: st
 
     settings = world.settings("convex")
     deployable_commits = deployment["known"]
+    # Either hash may be abbreviated.
     matches = [sha for sha in deployable_commits if sha.startswith(commit) or commit.startswith(sha)]
     if matches and not settings["deploy_fails"]:
         deployment["deploys"].append({"commit": matches[0], "due": world.now() + settings["deploy_seconds"]})
@@ -50,7 +51,8 @@ def dispatch_workflow(world: World, request: Request, owner: str, repository: st
 
 
 def _get_deployment_or_404(world: World, request: Request, owner: str, repository: str, workflow: str) -> Deployment:
-    deployment = get_deployment(world, world.state("convex")["pipeline_tokens"][request.bearer_token()])
+    organisation = world.state("convex")["pipeline_tokens"][request.bearer_token()]
+    deployment = get_deployment(world, organisation)
     if deployment["repository"] != f"{owner}/{repository}" or workflow != "deploy-convex.yml":
         raise HttpError(json_response(404, {"message": "Not Found", "status": "404"}))
     apply_due_changes(world, deployment)
