@@ -17,6 +17,7 @@ REFERENCE_KEYS = {"issuelink": {"id", "key"}, "project": {"id", "key"}, "issuety
 
 def _build_field(field_id: str, name: str, schema: dict[str, str], choices: Sequence[object] | None = None) -> Field:
     field: Field = {"fieldId": field_id, "key": field_id, "name": name, "hasDefaultValue": False, "operations": ["set"]}
+    # A built-in field's schema names it under "system". A custom field's has "custom" instead.
     field["schema"] = schema if "custom" in schema else {**schema, "system": field_id}
     if choices:
         field["allowedValues"] = choices
@@ -90,7 +91,7 @@ def find_errors(world: World, request: Request, values: dict[str, object]) -> di
 
 
 def is_valid_rich_text(request: Request, text: object) -> bool:
-    """Return True if `text` has the format of the requested API version: ADF for Cloud, otherwise a string."""
+    """Return True if `text` is in Atlassian Document Format for Jira Cloud, or a plain string for Data Center."""
     if is_cloud_request(request):
         return isinstance(text, dict) and (text.get("type"), text.get("version")) == ("doc", 1)
     return isinstance(text, str)
@@ -99,7 +100,7 @@ def is_valid_rich_text(request: Request, text: object) -> bool:
 def _is_valid(request: Request, field: Field, value: object) -> bool:
     """Return True if a value, or one element of an array value, has the format that the field requires."""
     schema = field["schema"]
-    value_type = schema.get("items", schema["type"])
+    value_type = schema.get("items", schema["type"])  # for an array, "items" is the type of its elements
     if field["fieldId"] in ("description", "environment") or schema.get("custom") == f"{CUSTOM_TYPE}:textarea":
         return is_valid_rich_text(request, value)
     if value_type in ("string", "date"):
@@ -111,7 +112,7 @@ def _is_valid(request: Request, field: Field, value: object) -> bool:
         return isinstance(value, int | float)
     if not isinstance(value, dict) or not value:  # all remaining types are objects
         return False
-    if "allowedValues" in field:  # any subset of a choice's members identifies it
+    if "allowedValues" in field:  # a choice can be identified by only some of its keys, such as just its ID or name
         return any(value.items() <= choice.items() for choice in field["allowedValues"])
     if value_type == "user":
         user_key = "accountId" if is_cloud_request(request) else "name"

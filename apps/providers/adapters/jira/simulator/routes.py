@@ -127,6 +127,7 @@ def search_issues(world: World, request: Request, version: str) -> Response:
 
     project = require_project(world, request)
     indexed_until = world.now() - world.settings("jira")["search_delay_seconds"]
+    # The JQL is not parsed. It only has to mention the project.
     quoted_key = f'"{project["key"]}"'
     if quoted_key not in request.query_param("jql"):
         raise JiraApiError(400, "The value does not exist for the field 'project'.")
@@ -155,8 +156,8 @@ def create_issue(world: World, request: Request, version: str) -> Response:
         "number": number,
         "id": issue_id,
         "status": "1",  # To Do
-        "at": world.now(),
-        "ended": None,
+        "at": world.now(),  # creation time
+        "ended": None,  # resolution time
         "summary": fields["summary"],
         "description": fields.get("description"),
         "labels": fields.get("labels") or [],

@@ -32,10 +32,10 @@ def build_initial_state(epoch: float) -> State:
     state: State = {
         "simulation": default_settings(
             language="en",
-            rights="write",
-            wants_team=False,
+            rights="write",  # the token's permissions
+            wants_team=False,  # whether a new issue requires the Team field
             required_fields=[],
-            asks_resolution=False,
+            asks_resolution=False,  # whether closing an issue requires a resolution
             search_delay_seconds=0,
         ),
         "tokens": {},
@@ -48,8 +48,8 @@ def build_initial_state(epoch: float) -> State:
 
 def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
     """Add an organisation's token and project to the state."""
-    key = organisation.id_fragment[:3]
-    state["tokens"][get_token(organisation)] = {"project": key, "email": get_email(organisation)}
+    project_key = organisation.id_fragment[:3]
+    state["tokens"][get_token(organisation)] = {"project": project_key, "email": get_email(organisation)}
     project_id = str(10_000 + len(state["projects"]))
     issues: dict[str, dict[str, object]] = {}
     seed_issues = (("Compensate the migration of share links", "2"), ("Share links fail after the release", "1"))
@@ -63,15 +63,15 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
             "priority": "3",  # Medium
             "labels": [],
             "assignee": None,
-            "ended": None,
+            "ended": None,  # resolution time
             "resolution": None,
             "comments": [],
             "links": [],
-            "at": epoch - DAY,
+            "at": epoch - DAY,  # creation time
         }
-    state["projects"][key] = {
+    state["projects"][project_key] = {
         "id": project_id,
-        "key": key,
+        "key": project_key,
         "name": organisation.project_name,
         "last": 0,
         "issues": issues,
@@ -80,7 +80,8 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return one organisation's settings, credentials and seeded objects."""
-    project = state["projects"][organisation.id_fragment[:3]]
+    project_key = organisation.id_fragment[:3]
+    project = state["projects"][project_key]
     issues = {f"{project['key']}-{number}": issue["summary"] for number, issue in project["issues"].items()}
     return {
         "settings": {"project": project["key"], "email": get_email(organisation)},

@@ -22,10 +22,10 @@ def list_audit_entries(world: World, request: Request) -> Response:
     """List up to 20 audit log entries, latest first."""
     limit = max(1, min(request.int_query_param("limit", 10), 20))
     after = request.int_query_param("after", 0)
-    spec = request.query_param("spec")
+    resource = request.query_param("spec")  # such as "proj/shop:env/production:flag/checkout"
     matches = [entry for entry in reversed(_list_account_entries(world, request)) if entry["date"] > after]
-    if spec:
-        matches = [entry for entry in matches if spec in entry["target"]["resources"]]
+    if resource:
+        matches = [entry for entry in matches if resource in entry["target"]["resources"]]
     items = [serializers.serialize_audit_entry(entry) for entry in matches[:limit]]
     return json_response(200, {"items": items, "_links": {"self": serializers.build_link(request.path)}})
 

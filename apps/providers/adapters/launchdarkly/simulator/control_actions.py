@@ -14,7 +14,10 @@ def change_flag(world: World, params: dict[str, Any]) -> dict[str, object]:
     for slug, account in world.state("launchdarkly")["accounts"].items():
         if account["project"] == params["project"]:
             changes = {"on": bool(params["on"])} if "on" in params else params["settings"]
-            change_settings(world, None, slug, account["flags"][params["flag"]], "production", changes, "")
+            flag = account["flags"][params["flag"]]
+            change_settings(
+                world, request=None, account=slug, flag=flag, environment="production", updates=changes, comment=""
+            )
             return {"flag": params["flag"], **changes}
     raise LookupError(f"Project {params['project']!r} not found.")
 

@@ -18,7 +18,7 @@ ROUTES = Routes()
 
 @ROUTES.add("GET", "/api/v2/flags/{project}")
 def list_flags(world: World, request: Request, project: str) -> Response:
-    """List a page of flags. As in version 20240415, `environments` is included only on request."""
+    """List a page of flags. As in API version 20240415, a flag lists only the environments that were requested."""
     environments = _get_filter_values(request, "env", "filterEnv")
     tags = _get_filter_values(request, "tag", "tags")
     flags = require_account(world, request, project)["flags"]
@@ -58,7 +58,8 @@ def patch_flag(world: World, request: Request, project: str, flag: str) -> Respo
     has_approval_tag = any(tag in record["tags"] for tag in settings.get("approval_tags", []))
     if settings["requires_approval"] or has_approval_tag:
         raise build_api_error(405, f"Updating this flag in {environment} requires approval (action updateOn).")
-    if record["key"] in settings.get("scheduled", []) and request.query_param("ignoreConflicts") != "true":
+    has_scheduled_change = record["key"] in settings.get("scheduled", [])
+    if has_scheduled_change and request.query_param("ignoreConflicts") != "true":
         raise build_api_error(400, "This change conflicts with a pending scheduled change or approval request.")
     if settings["conflicts"] > 0:  # the number of requests that are still to fail with a simulated conflict
         settings["conflicts"] -= 1
@@ -94,7 +95,10 @@ def change_settings(
     updates: dict[str, object],
     comment: str,
 ) -> None:
-    """Update a flag in one environment. The audit log is written only if something changed."""
+    """Update a flag in one environment. The audit log is written only if something changed.
+
+    `request` is None for a change that simulates the LaunchDarkly UI instead of an API call.
+    """
     previous = copy.deepcopy(flag)
     flag_settings = flag["environments"][environment]
     has_changes = any(flag_settings.get(name) != value for name, value in updates.items())
@@ -113,6 +117,7 @@ def change_settings(
 def _write_audit(
     world: World, account: str, flag: dict[str, Any], environment: str, comment: str, previous: dict[str, Any]
 ) -> None:
+    """Append an audit log entry for the change from `previous` to `flag`. IDs are sequential hexadecimal numbers."""
     audit = world.state("launchdarkly")["audit"]
     resource = f"proj/{flag['project']}:env/{environment}:flag/{flag['key']}"
     was_on = previous["environments"][environment]["on"]
@@ -140,7 +145,7 @@ def _write_audit(
 
 
 def _get_filter_values(request: Request, param_name: str, filter_name: str) -> set[str]:
-    """Return the values that are given in a query parameter of their own or in a term of `filter`."""
+    """Return a filter's values from both of its notations, such as `?tag=a&tag=b` and `?filter=tags:a+b`."""
     values = set(request.query.get(param_name, []))
     for term in request.query_param("filter").split(","):
         name, _, value = term.partition(":")

@@ -15,16 +15,16 @@ def build_initial_state(epoch: float) -> State:
     return {
         "simulation": default_settings(
             requires_approval=False,
-            conflicts=0,
-            version_on_no_change=False,
+            conflicts=0,  # how many flag updates fail with a simulated 409
+            version_on_no_change=False,  # whether an update that changes nothing still increments the version
             approval_tags=[],
             role="writer",
-            scheduled=[],
+            scheduled=[],  # the keys of flags that have a scheduled change
         ),
         "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "accounts": projects,
         "audit": [],
-        "requests": {},
+        "requests": {},  # approval requests
     }
 
 

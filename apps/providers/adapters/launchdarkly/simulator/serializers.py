@@ -39,6 +39,7 @@ def serialize_flag(record: JsonObject, environments: set[str]) -> JsonObject:
 def _serialize_flag_environment(record: JsonObject, environment_key: str, flag_settings: JsonObject) -> JsonObject:
     page_path = f"/{record['project']}/{environment_key}/features/{record['key']}"
     usage_counts = {"rules": 0, "nullRules": 0, "targets": 0, "contextTargets": 0}
+    # Keyed by variation index: 0 is served by default while the flag is on, and 1 while it is off.
     variations = {
         "0": {**usage_counts, "isFallthrough": True},
         "1": {**usage_counts, "isOff": True},
@@ -135,6 +136,7 @@ def serialize_audit_entry(record: JsonObject, *, detailed: bool = False) -> Json
         "_accountId": record["account"],
         "description": record["comment"],
         "shortDescription": "",
+        # "ending" is the last four characters of the token.
         "token": {"_id": f"token-{record['account']}", "name": "rollback portal", "ending": "ated"},
         "_links": {"self": build_link(f"/api/v2/auditlog/{record['_id']}")},
     }

@@ -146,5 +146,5 @@ def _serialize_run(project: Project, build: Build, number: int, run: Run) -> dic
         "buildId": build["id"],
         "representative": True,
         "url": run["url"],
-        "lhr": json.dumps(report),
+        "lhr": json.dumps(report),  # the Lighthouse result
     }

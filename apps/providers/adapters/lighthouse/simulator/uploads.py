@@ -31,7 +31,7 @@ def find_project_by_token(world: World, request: Request) -> Response:
 
 @ROUTES.add("POST", "/v1/projects/{project}/builds")
 def create_build(world: World, request: Request, project: str) -> Response:
-    """Create an unsealed build. Each commit of a branch can have only one."""
+    """Create a build that is unsealed, meaning that it still accepts runs. A branch can have only one per commit."""
     project_record = require_project(world, project)
     payload = request.json_object()
     if payload.get("lifecycle") != "unsealed":

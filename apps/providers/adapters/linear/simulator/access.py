@@ -59,7 +59,7 @@ def authenticate(world: World, request: Request) -> Response | None:
         )
 
     has_bearer_prefix = header.startswith("Bearer ")
-    needs_bearer_prefix = token_record["oauth"]
+    needs_bearer_prefix = token_record["oauth"]  # OAuth tokens require the prefix, and API keys must not have it
     if has_bearer_prefix != needs_bearer_prefix:
         message = API_KEY_AS_BEARER_MESSAGE if has_bearer_prefix else "Bearer is missing"
         return json_response(400, {"errors": [build_error("authentication error", message)]})
@@ -73,7 +73,7 @@ def authenticate(world: World, request: Request) -> Response | None:
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
     settings = world.settings("linear")
     reset_at = int(world.now()) + 30
-    if settings["reset_in"] == "ms":
+    if settings["reset_in"] == "ms":  # the unit of the reset time
         reset_at *= 1000
     limits = {
         "requests-limit": 1500,

@@ -133,6 +133,7 @@ def delete_attachment(world: World, request: Request, workspace: Workspace, args
 
 
 def _allocate_id(workspace: Workspace, collection: str, fields: Arguments) -> str:
+    """Return the ID that the client supplied for a new record, after validating it, or else generate one."""
     entity_id = str(fields.get("id") or uuid.uuid4()).lower()
     if not UUID4_RE.match(entity_id):
         raise build_field_error("invalid input", "Argument Validation Error", "id must be a UUID")
