@@ -53,7 +53,7 @@ def build_initial_state(epoch: float) -> State:
     """Seed each organisation's deployment at its latest release, with one old and one recent snapshot."""
     return {
         "simulation": default_settings(
-            failed_status=200,
+            failed_status=200,  # the HTTP status of a function call that throws
             export_seconds=20,
             import_seconds=20,
             deploy_seconds=45,
@@ -98,7 +98,7 @@ def _build_deployment(organisation: Organisation, epoch: float) -> Deployment:
         "organisation": organisation.slug,
         "repository": get_repository_name(organisation),
         "commit": organisation.releases[-1].commit,
-        "known": [release.commit for release in organisation.releases],
+        "known": [release.commit for release in organisation.releases],  # the commits that can be deployed
         "tables": {name: list(rows) for name, rows in tables.items()},
         "exports": [
             _build_export(OLD_SNAPSHOT_NS, tables),
@@ -106,7 +106,7 @@ def _build_deployment(organisation: Organisation, epoch: float) -> Deployment:
         ],
         "imports": [],
         "deploys": [],
-        "broken": [],
+        "broken": [],  # the names of functions that are set to throw an error
     }
 
 

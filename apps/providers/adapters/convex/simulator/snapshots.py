@@ -85,17 +85,17 @@ def finish_upload(world: World, request: Request) -> Response:
 
     content = b"".join(b64decode(parts[part_number]) for part_number in part_numbers)
     import_job = {
-        "id": f"i17{len(deployment['imports'])}",
+        "id": f"i17{len(deployment['imports'])}",  # an arbitrary prefix and a sequence number
         "at": float(world.now_ms()),
         "mode": import_options["mode"],
-        "due": 0,
+        "due": 0,  # the completion time, which is set when the import is confirmed
         "tables": {},
     }
     try:
         import_job |= {"state": "waiting_for_confirmation", "tables": unpack_snapshot(content)}
     except (BadZipFile, ValueError) as error:
         import_job |= {"state": "failed", "error": f"Not a valid ZIP file: {error}"}
-    if world.settings("convex")["parse_fails"]:
+    if world.settings("convex")["parse_fails"]:  # an injected failure
         import_job |= {"state": "failed", "error": "Duplicate _id in table users"}
     deployment["imports"].append(import_job)
     world.save("convex")

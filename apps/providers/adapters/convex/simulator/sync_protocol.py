@@ -24,15 +24,19 @@ def accept_socket(world: World, request: Request) -> dict[str, object] | None:
     """Accept any WebSocket at `/api/<version>/sync`. Clients authenticate later, over the socket."""
     if not (request.path.startswith("/api/") and request.path.endswith("/sync")):
         return None
-    return {"name": "", "hello": None}
+    return {"name": "", "hello": None}  # an unnamed connection, with no greeting message
 
 
 def handle_message(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
-    """Handle one client message."""
+    """Handle a message of Convex's WebSocket sync protocol. The first one also starts polling subscribed queries."""
     is_first_message = "version" not in socket.session
     if is_first_message:
-        # "told_at" is when the last transition or ping was sent.
-        socket.session |= {"version": {"querySet": 0, "identity": 0, "ts": 0}, "key": "", "queries": {}, "told_at": 0.0}
+        socket.session |= {
+            "version": {"querySet": 0, "identity": 0, "ts": 0},  # the state last sent to the client
+            "key": "",  # the deploy key, once authenticated
+            "queries": {},  # subscriptions by query ID
+            "told_at": 0.0,  # when the last update or ping was sent
+        }
         socket.call_periodically(POLL_SECONDS, lambda: _poll_queries(world, socket))
     match message.get("type"):
         case "Authenticate":
@@ -44,7 +48,9 @@ def handle_message(world: World, socket: WebSocketConnection, message: dict[str,
 
 
 def _authenticate(world: World, socket: WebSocketConnection, message: dict[str, Any]) -> None:
+    """Store the message's deploy key and advance the session's identity version, or send an error if it is invalid."""
     key = message.get("value", "") if message.get("tokenType") == "Admin" else ""
+    # Reuse the HTTP API's authentication by checking a dummy request.
     rejection = authenticate(world, _build_request("/api/query", {}, key))
     if rejection is not None:
         socket.send(json.dumps({"type": "FatalError", "error": "BadDeployKey: The provided deploy key was invalid."}))
@@ -99,10 +105,14 @@ def _push_changes(
 def _send_transition(
     world: World, socket: WebSocketConnection, changes: Sequence[dict[str, object]], **version: int
 ) -> None:
-    """Send the transition from the client's last known state to the current one."""
+    """Send a Convex "Transition" message, which carries query result `changes` and advances the client's version.
+
+    A version is a timestamp (`ts`) and two counters, `querySet` and `identity`. `version` has any new counter values.
+    """
     start_version = socket.session["version"]
     end_version = {**start_version, **version, "ts": _next_timestamp(world, socket)}
-    socket.session |= {"version": end_version, "told_at": world.now()}
+    socket.session["version"] = end_version
+    socket.session["told_at"] = world.now()  # the time of the last message, which postpones the next ping
     versions = {
         "startVersion": {**start_version, "ts": _encode_timestamp(start_version["ts"])},
         "endVersion": {**end_version, "ts": _encode_timestamp(end_version["ts"])},

@@ -25,7 +25,12 @@ def get_keys(organisation: Organisation) -> dict[str, str]:
 def build_initial_state(epoch: float) -> State:
     """Seed each organisation's keys and an empty event list."""
     return {
-        "simulation": default_settings(appear_seconds=3, error_with_200="", rights="full", page=1000),
+        "simulation": default_settings(
+            appear_seconds=3,  # the delay before a new event can be read
+            error_with_200="",  # if set, metric queries return this error with HTTP 200
+            rights="full",  # the application key's permissions
+            page=1000,  # the page size of the event list
+        ),
         "api_keys": {get_keys(organisation)["api_key"]: organisation.slug for organisation in ORGANISATIONS},
         "app_keys": {get_keys(organisation)["app_key"]: organisation.slug for organisation in ORGANISATIONS},
         "events": {organisation.slug: [] for organisation in ORGANISATIONS},

@@ -39,15 +39,16 @@ def create_event(world: World, request: Request) -> Response:
         "tags": [str(tag).lower() for tag in body.get("tags") or []],
         "url": f"https://app.datadoghq.example/event/event?id={event_id}",
     }
-    stored_events.append({**event, "alert_type": body.get("alert_type", "info"), "taken_at": world.now()})
+    received_at = world.now()  # the event becomes visible to reads a few seconds after this
+    stored_events.append({**event, "alert_type": body.get("alert_type", "info"), "taken_at": received_at})
     request.record_effect("event", title=body["title"])
     return json_response(202, {"status": "ok", "event": event})
 
 
 @ROUTES.add("GET", "/api/v1/events")
 def list_events(world: World, request: Request) -> Response:
-    """List the events in a time range that have all the given tags. Times use the caller's clock."""
-    clock_offset = world.now() - time.time()
+    """List the events in a time range that have all the given tags."""
+    clock_offset = world.now() - time.time()  # converts the caller's real times to the simulator's clock
     start = request.int_query_param("start", 0) + clock_offset
     end = request.int_query_param("end", 0) + clock_offset
     if not request.query_param("start") or not request.query_param("end"):

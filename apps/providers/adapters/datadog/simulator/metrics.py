@@ -35,13 +35,13 @@ def validate_api_key(world: World, request: Request) -> Response:
 
 @ROUTES.add("POST", "/api/v2/query/timeseries", mutates=False)
 def query_timeseries(world: World, request: Request) -> Response:
-    """Return the series of metric queries on a shared time axis. Each formula names one query."""
+    """Return the series of metric queries on a shared time axis. A formula can only be the name of one query."""
     payload = request.json_object().get("data") or {}
     if payload.get("type") != "timeseries_request":
         message = 'API input validation failed: Invalid type. Expected "timeseries_request".'
         raise HttpError(json_response(400, {"errors": [message]}))
     attributes = payload.get("attributes") or {}
-    if error := world.settings("datadog")["error_with_200"]:
+    if error := world.settings("datadog")["error_with_200"]:  # simulates a query error reported with HTTP 200
         return json_response(200, {"errors": error})
 
     queries = {query_spec.get("name"): query_spec["query"] for query_spec in attributes.get("queries") or []}
@@ -75,7 +75,7 @@ def query_metrics(world: World, request: Request) -> Response:
     until = request.int_query_param("to", 0)
     envelope = {"res_type": "time_series", "resp_version": 1, "query": query_text, "group_by": [], "message": ""}
     envelope.update(from_date=since * 1000, to_date=until * 1000, values=[], times=[])
-    if error := world.settings("datadog")["error_with_200"]:
+    if error := world.settings("datadog")["error_with_200"]:  # simulates a query error reported with HTTP 200
         return json_response(200, {**envelope, "status": "error", "error": error, "series": []})
     series = _run_queries(world, request, query_text, since, until, interval=60)
     return json_response(200, {**envelope, "status": "ok", "series": series})
@@ -117,7 +117,10 @@ def _run_queries(
 
 
 def _serialize_monitor(world: World, request: Request) -> dict[str, object]:
-    traffic = list(iter_minutes(world, get_organisation_slug(world, request), world.now() - 360, world.now()))
+    """Return the simulator's only monitor, which alerts if over 5% of requests failed in the last five minutes."""
+    lookback_seconds = 6 * 60  # only complete minutes count, so this yields five
+    slug = get_organisation_slug(world, request)
+    traffic = list(iter_minutes(world, slug, world.now() - lookback_seconds, world.now()))
     request_count = sum(minute.requests for minute in traffic)
     failure_count = sum(minute.failures for minute in traffic)
     state = "No Data"
@@ -144,18 +147,22 @@ def _build_series(
     query_index: int,
     default_interval: int,
 ) -> dict[str, object]:
-    """Roll up the traffic for one parsed query. The series is empty for an unknown metric or another service's tags."""
-    interval = int(match["size"] or default_interval)
-    measure = METRICS.get(match["metric"])
+    """Aggregate per-minute traffic into the series for one query, such as `sum:metric{scope}.rollup(sum, 60)`.
+
+    `match` is the parsed query, and `clock_offset` is how far the simulator's clock is ahead of the caller's. The
+    series is empty for an unknown metric or another service's tags.
+    """
+    interval = int(match["size"] or default_interval)  # the rollup's bucket size, in seconds
+    get_metric_value = METRICS.get(match["metric"])
     organisation = get_organisation(get_organisation_slug(world, request))
     service_tags = {f"service:{organisation.project_name}", "env:production", "*"}
     scope = {tag.strip() for tag in match["scope"].split(",")}
     buckets: dict[int, list[float]] = {}
-    if measure and scope.issubset(service_tags):
+    if get_metric_value and scope.issubset(service_tags):
         for minute in traffic:
             caller_time = round(minute.start - clock_offset)
             bucket_start = caller_time // interval * interval
-            buckets.setdefault(bucket_start, []).append(measure(minute))
+            buckets.setdefault(bucket_start, []).append(get_metric_value(minute))
 
     is_count = match["metric"].endswith((".hits", ".errors"))
     points = []

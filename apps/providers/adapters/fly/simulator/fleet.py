@@ -15,7 +15,7 @@ def format_image(release: Record) -> str:
 
 
 def add_machine(state: State, *, is_running: bool, metadata: Record | None = None) -> None:
-    """Store a machine, which takes the image of the latest rollout when it is first read."""
+    """Add a simulated machine. It has no image yet: at rollout 0, it is updated when the fleet is next loaded."""
     config = {
         "env": {"API_KEY": state["releases"][-1]["variables"]["API_KEY"]},
         "guest": {"cpu_kind": "shared", "cpus": 1, "memory_mb": 512},
@@ -33,10 +33,11 @@ class Fleet:
     """A view of the machines at the current simulated time."""
 
     def __init__(self, app: HostedApp) -> None:
+        """Load the app's machines, and bring any that are outdated up to the latest successful rollout."""
         self.app = app
         self.machines: list[Record] = app.state["machines"]
-        # Move every machine that is behind to the latest successful rollout. Failed deploys are ignored, because they
-        # fail in the release command, before they reach any machine.
+        # Rollouts are newest first. Failed ones are ignored: they fail in Fly.io's release command, which runs before
+        # any machine is updated.
         latest = next(rollout for rollout in app.rollouts if rollout["result"] == RolloutStatus.SUCCEEDED)
         cancelled = {rollout["number"] for rollout in app.rollouts if rollout["result"] == RolloutStatus.CANCELLED}
         for machine in self.machines:
@@ -62,11 +63,13 @@ class Fleet:
         should_fail = app.state.get("fails_next_rollout", False)
         machine.update(is_running=is_running, has_failed=is_running and should_fail)
         if all(other["release"] == release["number"] for other in self.machines):
-            rollout = app.start_rollout({release["number"]: 100})
+            traffic_percent_by_release = {release["number"]: 100}
+            rollout = app.start_rollout(traffic_percent_by_release)
             for other in self.machines:
                 other["rollout"] = rollout["number"]
         elif machine["has_failed"]:
-            del app.state["fails_next_rollout"]  # the injected failure applies only once
+            # The injected failure applies only once. In the branch above, `start_rollout` clears it.
+            del app.state["fails_next_rollout"]
 
     def get_state(self, machine: Record) -> str:
         """Return the machine's state in Fly.io's terms."""
@@ -96,7 +99,7 @@ class Fleet:
                 "labels": {"GH_SHA": release["commit"]},
             },
             "checks": [{"name": "alive", "status": "passing" if is_passing else "critical"}],
-            **machine["overrides"],
+            **machine["overrides"],  # fields injected by a test
         }
 
     def _replace(self, machine: Record, config: Record, release_number: int, ready_at: float) -> None:

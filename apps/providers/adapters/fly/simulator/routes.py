@@ -78,7 +78,7 @@ def wait_for_machine(world: World, request: Request, app_name: str, machine_id: 
 
 @routes.add("POST", MACHINES_PATH + "/{machine_id}")
 def update_machine(world: World, request: Request, app_name: str, machine_id: str) -> Response:
-    """Replace the machine's config. The effect records how many other machines were down at that moment."""
+    """Replace the machine's config, and log how many others were down, so that tests can verify a rolling update."""
     fleet = _load_fleet(world, app_name)
     body = request.json_object()
     machine = _find_machine(fleet, machine_id)
@@ -113,6 +113,7 @@ def execute_query(world: World, request: Request) -> Response:
 
 
 def _serialize_app(fleet: Fleet) -> Record:
+    """Return the GraphQL `App` object. A field that takes arguments is a function of them."""
     releases = [
         {
             "id": _get_reference(fleet.app, release),

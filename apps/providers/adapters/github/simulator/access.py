@@ -70,7 +70,9 @@ def add_standard_headers(world: World, request: Request, response: Response) -> 
 
 
 def _build_rate_limit_headers(request: Request, response: Response, requests_left: int) -> dict[str, str]:
-    is_secondary_limit = "retry-after" in response.headers  # does not affect the primary limit
+    """Return the headers for GitHub's primary (hourly) rate limit."""
+    # A 429 with Retry-After comes from the separate secondary limit, so it does not mean that this one is used up.
+    is_secondary_limit = "retry-after" in response.headers
     is_exhausted = response.status == 429 or requests_left <= 0
     remaining = 0 if is_exhausted and not is_secondary_limit else requests_left
     hour_start = int(time.time()) // HOUR_SECONDS * HOUR_SECONDS
@@ -94,7 +96,7 @@ def require_repository(world: World, request: Request, owner: str, repo: str, pe
     if repository is None or repository["organisation"] != organisation_slug:
         raise GitHubApiError(404, "Not Found")
     levels = ("read", "write", "admin")
-    granted_level = world.settings("github")["rights"]
+    granted_level = world.settings("github")["rights"]  # one simulator setting gives every token its level
     if permission and levels.index(granted_level) < levels.index(permission):
         accepted_permissions = "administration=write" if permission == "admin" else "contents=write"
         message = "Resource not accessible by personal access token"

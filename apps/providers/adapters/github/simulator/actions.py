@@ -44,6 +44,7 @@ def dispatch_workflow(world: World, request: Request, owner: str, repo: str, nam
     workflow = _get_workflow_or_404(repository, name)
     body = request.json_object()
     settings = world.settings("github")
+    # The settings can simulate an older server that rejects this parameter or, further down, ignores it.
     if "return_run_details" in body and not settings["knows_return_run_details"]:
         raise GitHubApiError(400, 'Invalid request.\n\n"return_run_details" is not a permitted key.')
     ref = str(body.get("ref") or "")
@@ -100,12 +101,13 @@ def list_runs(world: World, request: Request, owner: str, repo: str, name: str =
     matches = []
     for run in reversed(repository["runs"]):
         is_other_workflow = workflow_id is not None and run["workflow_id"] != workflow_id
-        if is_other_workflow or run["listed"] > world.now():
+        visible_from = run["listed"]
+        if is_other_workflow or visible_from > world.now():
             continue
         payload = workflow_runs.serialize_run(world, repository, run, base_url)
         if _matches_run_filters(request, payload, run["branch"]):
             matches.append(payload)
-    return paginated_response(request, matches, "workflow_runs")
+    return paginated_response(request, matches, key="workflow_runs")
 
 
 def _matches_run_filters(request: Request, payload: Mapping[str, object], branch: str) -> bool:
@@ -163,9 +165,9 @@ def rerun(world: World, request: Request, owner: str, repo: str, number: str) ->
     workflow_run.update(
         created=world.now(),
         ends=world.now() + settings["run_seconds"],
-        will=settings["run_conclusion"],
+        will=settings["run_conclusion"],  # the conclusion that it will report when it ends
         attempt=workflow_run["attempt"] + 1,
-        deployed=False,
+        deployed=False,  # so that its effects are applied again when it completes
     )
     request.record_effect("rerun", run=workflow_run["id"])
     return json_response(201, {})
@@ -196,8 +198,10 @@ def review_pending_deployments(world: World, request: Request, owner: str, repo:
     workflow_run = _get_run_or_404(repository, number)
     body = request.json_object()
     has_required_keys = all(key in body for key in ("environment_ids", "state", "comment"))
-    if not has_required_keys or not workflow_run["waits"]:
+    awaits_review = workflow_run["waits"]
+    if not has_required_keys or not awaits_review:
         raise GitHubApiError(422, "Validation Failed")
+    # The run's simulated duration starts again once it is reviewed.
     workflow_run.update(waits=False, created=world.now(), ends=world.now() + world.settings("github")["run_seconds"])
     if body["state"] == "rejected":
         workflow_run.update(will="failure", ends=world.now())  # "will" is the run's conclusion

@@ -85,7 +85,7 @@ def get_installation_by_repository_id(world: World, request: Request, repository
 @ROUTES.add("POST", "/app/installations/{number}/access_tokens")
 def create_access_token(world: World, request: Request, number: str) -> Response:
     """Issue an installation token for the named repositories, or for all of them."""
-    organisation = ORGANISATIONS[_parse_installation_id(number) - 1]
+    organisation = ORGANISATIONS[_parse_installation_id(number) - 1]  # installation IDs count organisations from 1
     owned_repositories = [
         repo_state
         for repo_state in world.state("github")["repositories"].values()
@@ -146,6 +146,7 @@ def _parse_installation_id(raw_id: str) -> int:
 
 
 def _serialize_installation(request: Request, installation_id: int) -> dict[str, object]:
+    """Return an app installation. Its ID is the organisation's position in ORGANISATIONS, counted from 1."""
     url = f"{request.base_url}/app/installations/{installation_id}"
     account = {"login": ORGANISATIONS[installation_id - 1].slug, "id": 9000 + installation_id, "type": "Organization"}
     return {

@@ -34,10 +34,10 @@ def open_pull_request(world: World, params: dict[str, Any]) -> dict[str, object]
     """Open a pull request from a new branch with one commit: {repository, branch, message, body?}."""
     create_branch(world, params)
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
-    request = Request("POST", "", {}, {}, b"")
+    dummy_request = Request("POST", "", {}, {}, b"")  # `add_pull` expects a request, but a control action has none
     base = repository["default_branch"]
     pull = pulls.add_pull(
-        world, request, repository, str(params["branch"]), base, params["message"], params.get("body")
+        world, dummy_request, repository, str(params["branch"]), base, params["message"], params.get("body")
     )
     return {"number": pull["number"]}
 
