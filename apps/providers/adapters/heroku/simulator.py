@@ -45,7 +45,7 @@ def list_releases(world: World, request: Request, name: str) -> Response:
     """List releases in the order and up to the maximum given in the Range header. Status 206 means there are more."""
     app = _get_app(world, name)
     page_range = request.headers.get("range", "")
-    rollouts = app.rollouts if "order=desc" in page_range else app.rollouts[::-1]
+    rollouts = app.rollouts if "order=desc" in page_range else app.rollouts[::-1]  # they are kept newest first
     max_match = re.search(r"max=(?P<limit>[0-9]{1,4})", page_range)
     limit = int(max_match["limit"]) if max_match else 200
     return json_response(
@@ -67,18 +67,19 @@ def create_release(world: World, request: Request, name: str) -> Response:
     """Roll back to the release in the body, or deploy the slug in the body with the current config vars."""
     app = _get_app(world, name)
     body = request.json_object()
+    # Heroku's releases are the simulator's rollouts. Each deploys a stored build, identified by `build_number`.
     if "release" in body:
         target = _find_rollout(app, body["release"])
         if not _is_eligible(app, target):
             return _build_error(ErrorDetails(422, "This release is not eligible for rollback."))
-        number = target["release"]
+        build_number = target["release"]
         variables = _get_variables(app, target)
         description = f"Rollback to v{target['number']}"
     else:
-        number = _find_build(app, body.get("slug"))["number"]
+        build_number = _find_build(app, body.get("slug"))["number"]
         variables = _get_variables(app, app.serving_rollout)
         description = body.get("description", "Deploy")
-    rollout = app.start_rollout({number: 100})  # percent of traffic
+    rollout = app.start_rollout({build_number: 100})  # percent of traffic
     rollout.update(description=description, variables=variables)
     request.record_effect("release", description=description)
     return json_response(201, _serialize_release(app, rollout))
@@ -109,8 +110,9 @@ def get_slug(world: World, request: Request, name: str, slug_id: str) -> Respons
 def list_dynos(world: World, request: Request, name: str) -> Response:
     """List two web dynos, and a one-off dyno that still runs the first release."""
     app = _get_app(world, name)
+    oldest_rollout = app.rollouts[-1]
     web_dyno = ("web", app.settings["dyno_state"], app.serving_rollout)
-    one_off_dyno = ("run", "up", app.rollouts[-1])
+    one_off_dyno = ("run", "up", oldest_rollout)
     dynos = [
         {
             "id": _build_id(DYNO, number),
@@ -132,6 +134,7 @@ def _get_app(world: World, name: str) -> HostedApp:
 
 
 def _find_rollout(app: HostedApp, identity: object) -> Record:
+    """Return the rollout with this Heroku release ID or version number. Raises HttpError (404)."""
     for rollout in app.rollouts:
         if identity in (_get_release_id(rollout), str(rollout["number"])):
             return rollout
@@ -175,12 +178,15 @@ def _serialize_app(app: HostedApp, request: Request) -> Record:
 
 
 def _serialize_release(app: HostedApp, rollout: Record) -> Record:
-    """Serialize a simulated rollout as a Heroku release."""
+    """Serialize a rollout as a Heroku release.
+
+    In the simulator, a release is a build with its config vars, and a rollout is one deployment of it.
+    """
     release = app.get_release(rollout["release"])
-    slug_id = _build_id(BUILD, release.get("build") or release["number"])
+    slug_id = _build_id(BUILD, release.get("build") or release["number"])  # "build" is set if it reuses another's slug
     first_version = min(other["number"] for other in app.rollouts if other["release"] == release["number"])
-    is_copy = rollout["trigger"] == "rollback"
-    description = f"Rollback to v{first_version}" if is_copy else f"Deploy {release['commit'][:8]}"
+    is_rollback = rollout["trigger"] == "rollback"
+    description = f"Rollback to v{first_version}" if is_rollback else f"Deploy {release['commit'][:8]}"
     return {
         "id": _get_release_id(rollout),
         "app": {"id": _build_id(APP, 1), "name": APP_NAME},
@@ -204,8 +210,8 @@ def _set_config(world: World, params: dict[str, Any]) -> Record:
     live = app.get_release(app.serving_rollout["release"])
     variables = params["variables"]
     release = add_release(app.state, f"{live['version']}+config", app.now, broken=live["broken"], **variables)
-    release["build"] = live.get("build", live["number"])
-    rollout = app.start_rollout({release["number"]: 100}, "deploy")
+    release["build"] = live.get("build", live["number"])  # the live release may itself reuse an earlier one's build
+    rollout = app.start_rollout({release["number"]: 100}, trigger="deploy")  # percent of traffic
     rollout["description"] = f"Set {', '.join(variables)} config vars"
     return _serialize_release(app, rollout)
 

@@ -57,7 +57,7 @@ def start_run(
         "created": now,
         "listed": now + settings["list_delay_seconds"],  # when it appears in run lists
         "ends": now + settings["run_seconds"],
-        "will": settings["run_conclusion"],
+        "will": settings["run_conclusion"],  # the eventual conclusion
         "waits": settings["run_waits"],  # for a reviewer's approval
         "attempt": 1,
         "deployed": False,  # whether its effects have been applied
@@ -69,9 +69,9 @@ def start_run(
 
 def get_run_status(run: Run, now: float) -> str:
     """Return queued, waiting, in_progress or completed."""
-    if run["waits"]:
+    if run["waits"]:  # for a reviewer's approval
         return "waiting"
-    duration = max(run["ends"] - run["created"], 0.001)
+    duration = max(run["ends"] - run["created"], 0.001)  # avoids division by zero
     progress = (now - run["created"]) / duration
     return next((phase for phase_end, phase in RUN_PHASES if progress < phase_end), "completed")
 
@@ -80,10 +80,11 @@ def apply_completed_runs(world: World, repository: Repository) -> None:
     """Apply each completed run's effects once: record its deployment, or roll back a migration."""
     for run in repository["runs"]:
         workflow = next(candidate for candidate in repository["workflows"] if candidate["id"] == run["workflow_id"])
-        if run["deployed"] or get_run_status(run, world.now()) != "completed":
+        are_effects_applied = run["deployed"]
+        if are_effects_applied or get_run_status(run, world.now()) != "completed":
             continue
-        run["deployed"] = True  # marks the effects as applied
-        has_succeeded = run["will"] == "success"
+        run["deployed"] = True
+        has_succeeded = run["will"] == "success"  # "will" is the run's predetermined conclusion
         inputs = run.get("inputs", {})
         if inputs.get("task") == "rollback" and has_succeeded:
             revert_migration(world, repository, str(inputs.get("migration")))
@@ -126,7 +127,7 @@ def serialize_run(world: World, repository: Repository, run: Run, repo_url: str)
         "node_id": f"WFR_{run['id']}",
         "display_title": run["title"],
         "status": state,
-        "conclusion": run["will"] if state == "completed" else None,
+        "conclusion": run["will"] if state == "completed" else None,  # "will" is the predetermined conclusion
         "event": run["event"],
         "head_branch": run["branch"],
         "head_sha": run["head_sha"],

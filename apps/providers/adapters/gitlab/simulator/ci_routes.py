@@ -75,7 +75,7 @@ def list_pipeline_variables(world: World, request: Request, id_: str, number: st
 
 @ROUTES.add("GET", f"{PROJECT_PATH}/repository/commits/{{sha}}/statuses")
 def list_commit_statuses(world: World, request: Request, id_: str, sha: str) -> Response:
-    """List the latest status of each job of a commit."""
+    """List a commit's job statuses. Both simulated jobs have the status of the commit's latest pipeline."""
     project = require_project(world, request, id_)
     matches = [pipeline for pipeline in project["pipelines"] if pipeline["sha"] == sha]
     if ref := request.query_param("ref"):
@@ -105,7 +105,7 @@ def retry_job(world: World, request: Request, id_: str, number: str) -> Response
     """Retry a finished deploy job once, which creates a new deployment of the same commit."""
     project = require_project(world, request, id_, "developer")
     settings = world.settings("gitlab")
-    pipeline_id = int(number) - serializers.JOB_ID_OFFSET
+    pipeline_id = int(number) - serializers.JOB_ID_OFFSET  # each pipeline has one job, with a derived ID
     pipeline = _require_by_id(project["pipelines"], str(pipeline_id))
     if not settings.get("rollback_allowed", True) and _is_outdated(world, project, pipeline):
         raise GitLabApiError(403)
@@ -117,7 +117,7 @@ def retry_job(world: World, request: Request, id_: str, number: str) -> Response
     pipeline["retried"] = True
     new_pipeline = pipelines.start_pipeline(world, project, ref=pipeline["ref"], sha=pipeline["sha"], source="push")
     new_pipeline["retry_of"] = pipeline.get("retry_of", pipeline["id"])
-    new_pipeline["waits"] = bool(settings.get("deploy_approvals"))
+    new_pipeline["waits"] = bool(settings.get("deploy_approvals"))  # blocked until someone approves it
     pipelines.create_deployment(world, project, new_pipeline)
     request.record_effect("retry", project=project["path"], sha=pipeline["sha"])
     return json_response(201, serializers.serialize_job(world, project, new_pipeline))
@@ -154,7 +154,7 @@ def update_deployment(world: World, request: Request, id_: str, number: str) -> 
     status = request.json_object().get("status")
     if status not in ("running", "success", "failed", "canceled"):
         return json_response(400, {"error": "status does not have a valid value"})
-    if deployment["run"]:
+    if deployment["run"]:  # the ID of the pipeline that created it
         raise GitLabApiError(403)
     deployment["status"] = status
     request.record_effect("deployment_status", deployment=deployment["id"], status=status)
@@ -218,7 +218,8 @@ def _is_outdated(world: World, project: Project, pipeline: Pipeline) -> bool:
         and serializers.serialize_deployment(world, project, deployment)["status"] == "success"
     ]
     current = successful[-1]
-    # Pipelines and deployments share one ID sequence. "run" is the deployment's pipeline, if it has one.
+    # Pipelines and deployments share one ID sequence, so a higher ID means created later. Date the current deployment
+    # by its pipeline ("run") if it has one.
     creation_id = current["run"] or current["id"]
     return bool(current["sha"] != pipeline["sha"] and creation_id > pipeline["id"])
 

@@ -34,7 +34,7 @@ def create_branch(world: World, params: dict[str, object]) -> dict[str, object]:
 
 
 def open_merge_request(world: World, params: dict[str, object]) -> dict[str, object]:
-    """Open a merge request: {project, branch, message, runs?}. Its pipeline has passed unless `runs` is set."""
+    """Open a merge request: {project, branch, message, runs?}. With `runs`, its pipeline is still running."""
     create_branch(world, params)
     project = _get_project(world, params)
     if not params.get("runs"):
@@ -42,7 +42,7 @@ def open_merge_request(world: World, params: dict[str, object]) -> dict[str, obj
         branch_pipeline.update(created=0, ends=1)  # backdated, so that it has already finished
     target_branch = project["default_branch"]
     merge_request = merge_requests.add_merge_request(
-        world, project, str(params["branch"]), target_branch, str(params["message"]), None
+        world, project, str(params["branch"]), target_branch, title=str(params["message"]), description=None
     )
     return {"number": merge_request["iid"]}
 
@@ -55,10 +55,11 @@ def create_deployment(world: World, params: dict[str, object]) -> dict[str, obje
         "ref": "main",
         "sha": project["refs"]["heads/main"],
         "at": world.now(),
+        "run": None,  # no pipeline
+        "environment": params["environment"],
+        "status": "running",
     }
-    project["deployments"].append(
-        {**deployment, "run": None, "environment": params["environment"], "status": "running"}
-    )
+    project["deployments"].append(deployment)
     return {"id": deployment["id"]}
 
 
@@ -66,7 +67,7 @@ def play_manual_job(world: World, params: dict[str, object]) -> dict[str, object
     """Start the manual deploy job of a commit's latest waiting pipeline: {project, sha}."""
     project = _get_project(world, params)
     waiting_pipelines = (entry for entry in project["pipelines"] if entry["waits"] and entry["sha"] == params["sha"])
-    *_, pipeline = waiting_pipelines
+    *_, pipeline = waiting_pipelines  # the latest
     pipeline.update(
         {"waits": False, "created": world.now(), "ends": world.now() + world.settings("gitlab")["run_seconds"]}
     )

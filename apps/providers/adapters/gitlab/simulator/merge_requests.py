@@ -73,7 +73,7 @@ def add_merge_request(
         "source": source,
         "target": target,
         "sha": sha,
-        "run": pipeline_ids[-1] if pipeline_ids else None,
+        "run": pipeline_ids[-1] if pipeline_ids else None,  # the head pipeline
         "state": "opened",
         "created": world.now(),
         "merged": None,
@@ -115,7 +115,7 @@ def merge(world: World, request: Request, id_: str, number: str) -> Response:
     merge_request = _require_mergeable(world, project, number, payload)
     merge_status = _get_merge_status(world, project, merge_request)
     if merge_status == "ci_still_running" and _wants_auto_merge(world, payload, "merge_when_pipeline_succeeds"):
-        merge_request["waits"] = True
+        merge_request["waits"] = True  # enables auto-merge
     elif merge_status != "mergeable":
         raise GitLabApiError(405)
     else:
@@ -143,7 +143,7 @@ def add_to_merge_train(world: World, request: Request, id_: str, number: str) ->
     merge_request["run"] = pipeline["id"]
     request.record_effect("merge_train", project=project["path"], number=merge_request["iid"])
     train_entry = {"id": 1, "status": "fresh", "merge_request": {"iid": merge_request["iid"]}, "pipeline": None}
-    return json_response(202 if is_running else 201, [train_entry])
+    return json_response(202 if is_running else 201, [train_entry])  # 202: it joins once its own pipeline passes
 
 
 def process_auto_merges(world: World, project: Project) -> None:
@@ -171,6 +171,7 @@ def _wants_auto_merge(world: World, payload: dict[str, object], deprecated_param
 
 
 def _require_mergeable(world: World, project: Project, number: str, payload: dict[str, object]) -> dict[str, Any]:
+    """Return the merge request, if the user may merge and the payload's `sha`, if any, is still its head."""
     merge_request = _require_merge_request(project, number)
     if world.settings("gitlab")["role"] == "reporter":
         raise GitLabApiError(401)

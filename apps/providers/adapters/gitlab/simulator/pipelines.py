@@ -28,8 +28,8 @@ def start_pipeline(
         "source": source,
         "created": now,
         "ends": now + settings["run_seconds"],
-        "waits": settings["run_waits"],
-        "will": settings["run_status"],
+        "waits": settings["run_waits"],  # for a manual job
+        "will": settings["run_status"],  # the final status
         "variables": variables or [],
     }
     project["pipelines"].append(pipeline)
@@ -51,9 +51,11 @@ def create_deployment(world: World, project: Project, pipeline: Pipeline) -> Non
         "sha": pipeline["sha"],
         "at": world.now(),
         "run": pipeline["id"],
+        "environment": "production",
+        "status": "",  # derived from the pipeline
     }
-    project["deployments"].append({**deployment, "environment": "production", "status": ""})
-    release_build(world, project, pipeline)
+    project["deployments"].append(deployment)
+    release_build(world, project, pipeline)  # goes live only if the job has started and will succeed
 
 
 def release_build(world: World, project: Project, pipeline: Pipeline) -> None:

@@ -142,12 +142,12 @@ def create_commit(world: World, request: Request, id_: str) -> Response:
         )
     protection = project["protected"].get(str(payload["branch"]))
     if protection:
-        is_forbidden_force_push = payload.get("force") and not protection["force"]
+        is_forbidden_force_push = payload.get("force") and not protection["force"]  # whether force pushes are allowed
         if world.settings("gitlab")["role"] != "maintainer" or is_forbidden_force_push:
             raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
 
     parent = _require_commit(project, str(start_ref or payload["branch"]))
-    files = git.get_changes(project, parent)
+    files = git.get_changes(project, parent)  # every file path in the parent's tree
     for action in payload["actions"]:
         files = _apply_file_action(files, action)
     tree = git.write_tree(project, sorted(files))
@@ -218,7 +218,7 @@ def compare(world: World, request: Request, id_: str) -> Response:
     diffs = serializers.serialize_diffs(project, diff_base, to_sha)
     max_files = world.settings("gitlab").get("max_diff_files", 1000)
     flags = {
-        "compare_timeout": len(diffs) > max_files,
+        "compare_timeout": len(diffs) > max_files,  # GitLab's flag for a truncated diff
         "compare_same_ref": from_sha == to_sha,
         "commit": commits[-1] if commits else None,
         "web_url": f"{project['web_url']}/-/compare/{from_sha}...{to_sha}",
@@ -265,7 +265,7 @@ def _read_file(world: World, request: Request, id_: str, path: str) -> str:
     if path == CI_CONFIG_PATH:
         return CI_CONFIG if world.settings("gitlab")["respects_freeze"] else "deploy: {script: ./deploy}\n"
     sha = _require_commit(project, request.query_param("ref") or project["default_branch"])
-    if path not in git.get_changes(project, sha):
+    if path not in git.get_changes(project, sha):  # every file path in the commit's tree
         raise GitLabApiError(404, "404 File Not Found")
     if path.endswith(LFS_SUFFIX):
         object_id = git.compute_sha(path).ljust(64, "0")  # padded to the length of a SHA-256
@@ -277,18 +277,18 @@ def _apply_file_action(files: set[str], action: dict[str, Any]) -> set[str]:
     """Return the files after one commit action. An invalid action rejects the whole commit."""
     path = str(action.get("file_path") or "")
     kind = action.get("action")
-    existing_files = files | {CI_CONFIG_PATH}
+    existing_files = files | {CI_CONFIG_PATH}  # the simulated CI config always exists, but is not stored in trees
     if kind == "create" and path in existing_files:
         raise GitLabApiError(400, "A file with this name already exists")
     if kind in ("update", "delete", "chmod") and path not in existing_files:
         raise GitLabApiError(400, "A file with this name doesn't exist")
     if kind == "create" and path.endswith(LFS_SUFFIX):
-        # GitLab stores whatever was sent as a new LFS object. Simulated files have no content, so the name differs.
+        # GitLab would wrap the content in a new LFS object. Simulated files are only names, so mark that in the name.
         return files | {f"{path} (new LFS object)"}
     if kind == "delete":
         return files - {path}
     if path == CI_CONFIG_PATH:
-        return files  # it always exists, so trees do not list it
+        return files
     return files | {path}
 
 

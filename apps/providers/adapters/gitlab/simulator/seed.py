@@ -27,14 +27,14 @@ def build_initial_state(epoch: float) -> State:
         "simulation": default_settings(
             role="maintainer",
             scopes=["api"],
-            token_lives=True,
-            run_seconds=60,
+            token_lives=True,  # False simulates a revoked token
+            run_seconds=60,  # the duration of a pipeline
             run_status="success",
-            run_waits=False,
+            run_waits=False,  # whether pipelines wait for a manual job
             revert_conflicts=False,
-            approvals=0,
+            approvals=0,  # required per merge request
             merge_trains=False,
-            variables="developer",
+            variables="developer",  # the minimum role for setting pipeline variables
             respects_freeze=True,
             rollback_allowed=True,
             jobs_archived=False,
@@ -44,8 +44,8 @@ def build_initial_state(epoch: float) -> State:
         ),
         "tokens": {},
         "projects": {},
-        "renamed": {},
-        "last_number": 9000,
+        "renamed": {},  # project IDs by former path
+        "last_number": 9000,  # the ID sequence
     }
     for organisation in ORGANISATIONS:
         add_organisation(state, organisation, epoch)
@@ -62,7 +62,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         "name": organisation.project_name,
         "web_url": f"https://gitlab.example/{get_project_path(organisation)}",
         "default_branch": "main",
-        "protected": {"main": {"force": True}},
+        "protected": {"main": {"force": True}},  # force pushes are allowed
         **{name: {} for name in ("commits", "trees", "refs", "tags")},
         **{name: [] for name in ("requests", "pipelines", "deployments", "freezes")},
     }
@@ -72,7 +72,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     )
     project["refs"]["heads/main"] = root_sha
     for release in sorted(organisation.releases, key=lambda release: release.age, reverse=True):
-        if release.state in ("PROMOTED", "ERROR"):
+        if release.state in ("PROMOTED", "ERROR"):  # went live or failed, as opposed to staged and preview releases
             _seed_release(state, project, release, epoch)
 
 
@@ -96,7 +96,7 @@ def _seed_release(state: State, project: dict[str, Any], release: Release, epoch
     merged_at = epoch - release.age
     base_sha = project["refs"]["heads/main"]
     author = git.build_author(release.author)
-    files = {*git.get_changes(project, base_sha), release.version}
+    files = {*git.get_changes(project, base_sha), release.version}  # each release adds a file named after its version
     tree = git.write_tree(project, sorted(files))
     commits = release.branch_commits or [(release.author, release.message)]
     feature_sha = git.write_branch(project, base_sha, commits, tree_sha=tree, finished_at=merged_at - 3600)
@@ -129,7 +129,7 @@ def _seed_release(state: State, project: dict[str, Any], release: Release, epoch
             "created": merged_at - 7200,
             "merged": merged_at,
             "merge_commit_sha": sha,
-            "waits": False,
+            "waits": False,  # whether auto-merge is enabled
         }
     )
     _seed_deployment(state, project, release, sha, merged_at)
@@ -141,16 +141,26 @@ def _seed_deployment(state: State, project: Project, release: Release, sha: str,
     deployment_id = pipeline_id + 1
     state["last_number"] = deployment_id
 
-    pipeline = {"id": pipeline_id, "iid": len(project["pipelines"]) + 1, "ref": "main", "sha": sha}
-    final_status = "failed" if release.state == "ERROR" else "success"
-    times = {"created": merged_at, "ends": merged_at + 90, "waits": False, "will": final_status}
-    project["pipelines"].append({**pipeline, **times, "source": "push", "variables": []})
+    pipeline = {
+        "id": pipeline_id,
+        "iid": len(project["pipelines"]) + 1,
+        "ref": "main",
+        "sha": sha,
+        "created": merged_at,
+        "ends": merged_at + 90,
+        "waits": False,  # for a manual job
+        "will": "failed" if release.state == "ERROR" else "success",  # the final status
+        "source": "push",
+        "variables": [],
+    }
+    project["pipelines"].append(pipeline)
     deployment = {
         "id": deployment_id,
         "ref": "main",
         "sha": sha,
         "at": merged_at,
-        "run": pipeline["id"],
-        "status": "",
+        "run": pipeline_id,
+        "status": "",  # derived from the pipeline
+        "environment": "production",
     }
-    project["deployments"].append({**deployment, "environment": "production"})
+    project["deployments"].append(deployment)

@@ -127,7 +127,7 @@ def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_statu
         return "not_open"
     if merge_request["title"].startswith("Draft:"):
         return "draft_status"
-    if world.settings("gitlab")["approvals"]:
+    if world.settings("gitlab")["approvals"]:  # approvals are required, and the simulator never grants them
         return "not_approved"
     if pipeline_status in ("pending", "running"):
         return "ci_still_running"
@@ -162,7 +162,10 @@ def serialize_deployment(world: World, project: Project, deployment: dict[str, A
 
 
 def serialize_job(world: World, project: Project, pipeline: Pipeline) -> dict[str, object]:
-    """Serialize the deploy job of a pipeline. A retry is stored as a pipeline, but belongs to the original one."""
+    """Serialize a pipeline's only job, whose ID is derived from the pipeline's.
+
+    The simulator stores a retried job as a new pipeline, but reports it under the original one, as GitLab does.
+    """
     pipeline_payload = serialize_pipeline(world, project, pipeline)
     job_id = pipeline["id"] + JOB_ID_OFFSET
     original_pipeline_id = pipeline.get("retry_of", pipeline["id"])
@@ -188,7 +191,8 @@ def get_file_mode(path: str, files: set[str]) -> str:
 
 def serialize_diffs(project: Project, old_sha: str, new_sha: str) -> list[dict[str, object]]:
     """Return the diff between two commits. Simulated files have no content, so they are only added or deleted."""
-    old_files, new_files = git.get_changes(project, old_sha), git.get_changes(project, new_sha)
+    old_files = git.get_changes(project, old_sha)  # every file path in the commit's tree
+    new_files = git.get_changes(project, new_sha)
     return [
         {
             "old_path": path,
@@ -200,5 +204,5 @@ def serialize_diffs(project: Project, old_sha: str, new_sha: str) -> list[dict[s
             "deleted_file": path not in new_files,
             "diff": "",
         }
-        for path in sorted(old_files ^ new_files)
+        for path in sorted(old_files.symmetric_difference(new_files))
     ]
