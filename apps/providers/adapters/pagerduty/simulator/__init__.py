@@ -36,7 +36,8 @@ def error_response(error: ErrorDetails) -> Response:
 
 def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
     """Add the rate limit headers to REST responses."""
-    if not request.path.startswith("/v2/"):
+    is_events_api = request.path.startswith("/v2/")
+    if not is_events_api:
         for name, value in RATE_LIMIT_HEADERS.items():
             response.headers.setdefault(name, value)
     return response

@@ -70,24 +70,25 @@ def list_on_calls(world: World, request: Request) -> Response:
         return json_response(200, {"oncalls": [], **PAGINATION_FIELDS})
 
     _portal_user, primary, secondary, *_ = account["users"].values()
-    start = format_iso_seconds(world.now() - 3600)
-    end = format_iso_seconds(world.now() + 8 * 3600)
-    shifts = [
-        (1, primary, start, end, {"type": "schedule_reference", "summary": "Weekly"}),
-        (2, secondary, None, None, None),
-    ]
-    on_calls = [
-        {
-            "escalation_level": level,
-            "escalation_policy": account["policy"],
-            "user": {"id": user["id"], "type": "user_reference", "summary": user["summary"]},
-            "schedule": schedule,
-            "start": shift_start,
-            "end": shift_end,
-        }
-        for level, user, shift_start, shift_end, schedule in shifts
-    ]
-    return json_response(200, {"oncalls": on_calls, **PAGINATION_FIELDS})
+    scheduled_entry = {
+        **_build_permanent_on_call(account["policy"], primary, level=1),
+        "schedule": {"type": "schedule_reference", "summary": "Weekly"},
+        "start": format_iso_seconds(world.now() - 3600),
+        "end": format_iso_seconds(world.now() + 8 * 3600),
+    }
+    permanent_entry = _build_permanent_on_call(account["policy"], secondary, level=2)
+    return json_response(200, {"oncalls": [scheduled_entry, permanent_entry], **PAGINATION_FIELDS})
+
+
+def _build_permanent_on_call(policy: object, user: dict[str, str], *, level: int) -> dict[str, object]:
+    return {
+        "escalation_level": level,
+        "escalation_policy": policy,
+        "user": {"id": user["id"], "type": "user_reference", "summary": user["summary"]},
+        "schedule": None,
+        "start": None,
+        "end": None,
+    }
 
 
 @ROUTES.add("GET", "/priorities")

@@ -28,7 +28,7 @@ def _process_event(state: State, event: dict[str, Any]) -> None:
             new_incident = add_incident(
                 state, organisation, event["summary"], event["appears_at"], dedup_key, by_event=True
             )
-            new_incident["alert"] = event["about"]
+            new_incident["alert"] = event["about"]  # the sending client and its custom details
             state["open_alerts"][open_alert_key] = new_incident["id"]
         return
 

@@ -23,6 +23,7 @@ def enqueue_event(world: World, request: Request) -> Response:
     generated_key = hashlib.sha256(key_seed).hexdigest()[:32]
     dedup_key = str(body.get("dedup_key") or generated_key)
     payload = body.get("payload") or {}
+    # As in PagerDuty, events are processed asynchronously. This one takes effect at "appears_at".
     state["pending"].append(
         {
             "routing_key": body["routing_key"],

@@ -9,7 +9,7 @@ from apps.providers.simulation.world import State
 def add_incident(
     state: State, organisation_slug: str, title: str, timestamp: float, incident_key: str = "", by_event: bool = False
 ) -> dict[str, object]:
-    """Add a triggered incident to an account and return it."""
+    """Add a triggered incident to an account and return it. `by_event` means that the Events API created it."""
     account = state["accounts"][organisation_slug]
     state["last_number"] += 1
     number = state["last_number"]
@@ -73,8 +73,8 @@ def change_status(record: dict[str, Any], status: str, timestamp: float, by: str
 def serialize_incident(record: dict[str, Any], base_url: str, settings: dict[str, Any]) -> dict[str, object]:
     """Serialize an incident for the REST API. Notes, status updates and log entries have separate endpoints.
 
-    The `event_keys` setting controls whether an incident created by an event exposes its key. Responder fields require
-    the `coordinated_responding` ability.
+    If the `event_keys` setting is "on_alerts", an incident that the Events API created has its key only on its alert.
+    Responder fields appear only if the account's plan has the `coordinated_responding` ability.
     """
     hidden_fields = {"notes", "status_updates", "log", "body", "by_event", "alert"}
     if record.get("by_event") and settings.get("event_keys") == "on_alerts":

@@ -81,6 +81,7 @@ def update_incident(world: World, request: Request, name: str) -> Response:
 def bulk_update_incidents(world: World, request: Request) -> Response:
     user = get_acting_user(world, request)
     updates = request.json_object().get("incidents") or []
+    # Look up every incident first, so that an unknown ID fails the request before anything changes.
     records = [(get_incident_or_404(world, request, str(fields.get("id"))), fields) for fields in updates]
     for record, fields in records:
         _apply_update(world, request, record, fields, user)
@@ -92,7 +93,7 @@ def snooze_incident(world: World, request: Request, name: str) -> Response:
     get_acting_user(world, request)  # validates the From header
     record = get_incident_or_404(world, request, name)
     duration = request.json_object().get("duration")
-    if not isinstance(duration, int) or not 1 <= duration <= 604800:
+    if not isinstance(duration, int) or not 1 <= duration <= 604800:  # one week, in seconds
         raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Duration must be between 1 and 604800.")
     request.record_effect("snooze", incident=record["id"], seconds=duration)
     return json_response(201, {"incident": _serialize_for_request(world, request, record)})
@@ -136,7 +137,7 @@ def _apply_update(
         if status != record["status"]:
             change_status(record, status, world.now(), user["name"])
             request.record_effect("status", incident=record["id"], status=status)
-        elif world.settings("pagerduty")["repeats"] == "refuse":
+        elif world.settings("pagerduty")["repeats"] == "refuse":  # simulate an error when the status is already set
             error_codes = {"resolved": 1001, "acknowledged": 1002, "triggered": 1003}
             title = f"Incident Already {status.capitalize()}"
             raise PagerDutyApiError(400, error_codes[status], title, "Incident already has this status.")
@@ -159,6 +160,7 @@ def _matches_filters(record: dict[str, Any], request: Request) -> bool:
         return False
 
     created_at: str = record["created_at"]  # ISO 8601, so it sorts as text
+    # A missing bound defaults to the incident's own time, so that it always matches.
     since = request.query_param("since") or created_at
     until = request.query_param("until") or created_at
     return since <= created_at <= until

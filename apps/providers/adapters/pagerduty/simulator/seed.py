@@ -23,18 +23,21 @@ def get_from_email(organisation: Organisation) -> str:
 
 
 def build_initial_state(epoch: float) -> State:
-    """Seed an account with users and a service per organisation, and an open incident for Motion Mavericks."""
+    """Seed an account per organisation, and one open incident for the demo organisation Motion Mavericks."""
     state: State = {
         "simulation": default_settings(
-            event_delay_seconds=0.5, repeats="refuse", abilities=ABILITIES, event_keys="shown"
+            event_delay_seconds=0.5,
+            repeats="refuse",  # setting a status that an incident already has is an error
+            abilities=ABILITIES,
+            event_keys="shown",  # incidents created by events expose their dedup key
         ),
         "tokens": {get_api_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "routing": {get_routing_key(organisation): organisation.slug for organisation in ORGANISATIONS},
         "accounts": {organisation.slug: _build_account(organisation) for organisation in ORGANISATIONS},
-        "pending": [],
-        "open_alerts": {},
-        "changes": [],
-        "last_number": 410,
+        "pending": [],  # accepted events that have not taken effect yet
+        "open_alerts": {},  # incident ID by "<routing key>/<dedup key>"
+        "changes": [],  # change events
+        "last_number": 410,  # the most recent incident number
     }
     open_incident = add_incident(
         state, MOTION_MAVERICKS.slug, "Share links failing: error rate above 1%", epoch - 8 * MINUTE
@@ -64,6 +67,7 @@ def add_organisation(state: State, organisation: Organisation) -> None:
 
 
 def _build_account(organisation: Organisation) -> dict[str, object]:
+    """Build an account with one user per role, a service and an escalation policy."""
     id_prefix = organisation.id_fragment[:6]
     roles = ("rollback-portal", "incident-commander", "reliability-partner", "technical-lead", "admin")
     users = {

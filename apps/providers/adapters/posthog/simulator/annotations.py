@@ -23,7 +23,7 @@ def list_annotations(world: World, request: Request, project: str) -> Response:
         for record in project_record["annotations"]
         if not record["deleted"] and request.query_param("search") in record["content"]
     ]
-    return paginated_response(request, list(reversed(matches)), world.settings("posthog")["page"])
+    return paginated_response(request, list(reversed(matches)), max_page_size=world.settings("posthog")["page"])
 
 
 @ROUTES.add("POST", ANNOTATIONS_PATH)

@@ -22,7 +22,7 @@ def list_flags(world: World, request: Request, project: str) -> Response:
         for flag_key, flag in project_record["flags"].items()
         if request.query_param("search") in flag_key
     ]
-    return paginated_response(request, matches, world.settings("posthog")["page"])
+    return paginated_response(request, matches, max_page_size=world.settings("posthog")["page"])
 
 
 @ROUTES.add("GET", FLAGS_PATH + "{number}/")

@@ -54,7 +54,7 @@ def get_query_status(world: World, request: Request, project: str, name: str) ->
         raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Query not found.")))
     pending_query["polls"] += 1
     complete = pending_query["polls"] > 1
-    results = pending_query["told"] if complete else None
+    results = pending_query["told"] if complete else None  # computed and stored when the query was submitted
     query_status = {"id": name, "team_id": int(project), "complete": complete, "error": False, "results": results}
     return json_response(200 if complete else 202, {"query_status": query_status})
 
@@ -146,6 +146,7 @@ def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> object
     if normalised.startswith("quantileIf(0.95)(toFloat(properties.$web_vitals_"):
         if not minute_stats:
             return None
+        # Page load time (Largest Contentful Paint) is simulated as a multiple of the server's p95 latency.
         return max(minute.p95_ms for minute in minute_stats) * LCP_TO_P95_RATIO
     raise _validation_error(f"Unsupported function call or unknown field: {expression}", "query")
 
@@ -153,7 +154,7 @@ def _evaluate_column(expression: str, minute_stats: list[MinuteStats]) -> object
 def _count_events(minute: MinuteStats, event: str) -> float:
     """Return how often `event` occurred in a simulated minute, or the total of all events if it is empty."""
     count_by_event = {
-        "$pageview": minute.requests // 3,
+        "$pageview": minute.requests // 3,  # every third simulated request counts as a page view
         "$exception": minute.failures,
         "$web_vitals": minute.unique_users,
     }

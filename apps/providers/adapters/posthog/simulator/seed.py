@@ -41,12 +41,12 @@ def build_initial_state(epoch: float) -> State:
                 name: {"id": flag_id, "active": active}
                 for flag_id, (name, active) in enumerate(organisation.flags.items(), start=900)
             },
-            "captured": 0,
+            "captured": 0,  # the number of events received
         }
     return {
         "simulation": default_settings(async_queries=False, cached=False, scopes=SCOPES, page=100),
-        "keys": project_by_key,
-        "tokens": project_by_token,
+        "keys": project_by_key,  # personal API keys, for the private API
+        "tokens": project_by_token,  # public project tokens, for events and flag evaluation
         "projects": projects,
     }
 

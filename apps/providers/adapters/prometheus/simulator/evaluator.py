@@ -184,7 +184,7 @@ def _interpolate_quantile(quantile: float, bucket_counts: list[tuple[float, floa
     lower_bound = 0.0
     for upper_bound, count in bucket_counts:
         if count >= rank:
-            if upper_bound == math.inf:
+            if upper_bound == math.inf:  # the last bucket has no width to interpolate in
                 return lower_bound
             bucket_width = upper_bound - lower_bound
             return lower_bound + bucket_width * (rank - previous_count) / (count - previous_count)
