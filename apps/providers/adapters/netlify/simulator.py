@@ -62,7 +62,7 @@ def list_deploys(world: World, request: Request, site_id: str) -> Response:
 def restore_deploy(world: World, request: Request, site_id: str, deploy_id: str) -> Response:
     app = _get_app(world, site_id)
     release = _get_release(app, deploy_id)
-    app.start_rollout({release["number"]: 100})
+    app.start_rollout(shares={release["number"]: 100})  # all traffic
     request.record_effect("restore", deploy=deploy_id)
 
     # Simulate a production build that finishes right after the restore, if one was scheduled.
@@ -71,7 +71,7 @@ def restore_deploy(world: World, request: Request, site_id: str, deploy_id: str)
         build = add_release(app.state, version, app.now)
         is_locked = app.state["held"]
         if not is_locked:
-            app.start_rollout({build["number"]: 100}, "deploy")
+            app.start_rollout(shares={build["number"]: 100}, trigger="deploy")
     return json_response(201, _render_deploy(app, release))
 
 
@@ -81,18 +81,19 @@ def lock_deploy(world: World, request: Request, deploy_id: str) -> Response:
     app = HostedApp(world, SLUG)
     release = _get_release(app, deploy_id)
     if release["number"] not in app.serving:
-        app.start_rollout({release["number"]: 100})
-    app.state["held"] = True
+        app.start_rollout(shares={release["number"]: 100})  # all traffic
+    app.state["held"] = True  # locked: new builds are not published automatically
     request.record_effect("lock", deploy=deploy_id)
     return json_response(200, _render_deploy(app, release))
 
 
 @ROUTES.add("POST", "/api/v1/deploys/{deploy_id}/unlock")
 def unlock_deploy(world: World, request: Request, deploy_id: str) -> Response:
+    """Unlock the deploy if it is the published one, so that new builds are published automatically again."""
     app = HostedApp(world, SLUG)
     release = _get_release(app, deploy_id)
     if release["number"] in app.serving:
-        app.state["held"] = False
+        app.state["held"] = False  # whether the published deploy is locked
     request.record_effect("unlock", deploy=deploy_id)
     return json_response(200, _render_deploy(app, release))
 
@@ -140,6 +141,7 @@ def _render_site(app: HostedApp, request: Request) -> Record:
 
 def _render_deploy(app: HostedApp, release: Record) -> Record:
     rollout = next((rollout for rollout in app.rollouts if rollout["release"] == release["number"]), None)
+    # "held" means that the deploy that is serving traffic is locked.
     is_locked = app.state["held"] and release["number"] in app.serving
     return {
         "id": get_reference(app, release),

@@ -40,15 +40,15 @@ def get_team_key(organisation: Organisation) -> str:
 
 
 def build_initial_state(epoch: float) -> State:
-    """Seed one workspace and team per organisation, with a compensating migration issue and a hotfix issue."""
+    """Seed one workspace per organisation, each with one team and two sample issues."""
     state: State = {
         "simulation": default_settings(
-            rights="write",
-            limit_status=400,
-            reset_in="ms",
+            rights="write",  # the token's permissions
+            limit_status=400,  # HTTP status of a rate-limited response
+            reset_in="ms",  # unit of the rate limit reset headers
             requests_left=1400,
             issue_limit=None,
-            upserts_links=True,
+            upserts_links=True,  # False makes a duplicate link an error
         ),
         "tokens": {},
         "workspaces": {},

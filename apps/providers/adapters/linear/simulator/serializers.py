@@ -106,7 +106,7 @@ def serialize_state(world: World, workspace: Workspace, state: JsonObject) -> Js
 
 
 def serialize_team(world: World, workspace: Workspace) -> JsonObject:
-    """Serialize the workspace's single team."""
+    """Serialize the workspace's single team. Relations are GraphQL resolvers that take the field's arguments."""
     team = workspace["team"]
     timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
     states = [serialize_state(world, workspace, state) for state in workspace["states"].values()]
@@ -124,14 +124,15 @@ def serialize_team(world: World, workspace: Workspace) -> JsonObject:
 
 def serialize_user(world: World, workspace: Workspace, user: JsonObject) -> JsonObject:
     timestamps = {"createdAt": format_iso_millis(workspace["at"]), "updatedAt": format_iso_millis(workspace["at"])}
-    flags = {"active": True, "guest": False, "isMe": user is workspace["users"][0], "app": False, "owner": False}
+    token_owner = workspace["users"][0]
+    flags = {"active": True, "guest": False, "isMe": user is token_owner, "app": False, "owner": False}
     profile_fields = {"displayName": user["name"], "url": workspace["url"], "archivedAt": None}
     return {
         **user,
         **profile_fields,
         **timestamps,
         **flags,
-        "organization": lambda _: serialize_organization(world, workspace),
+        "organization": lambda _: serialize_organization(world, workspace),  # a GraphQL resolver, called if selected
     }
 
 

@@ -15,8 +15,9 @@ def get_signing_key_id(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Seed one environment per organisation, with an asset in each state and an idle live stream."""
     return {
+        # A non-zero status makes that endpoint fail with it. Assets take `ready_after` seconds to prepare.
         "simulation": default_settings(stream_status=0, rendition_status=0, ready_after=600),
-        "tokens": {
+        "tokens": {  # keyed by the basic authentication credentials, "<ID>:<secret>"
             ":".join(get_credentials(organisation).values()): organisation.slug for organisation in ORGANISATIONS
         },
         "signing_keys": {get_signing_key_id(organisation): organisation.slug for organisation in ORGANISATIONS},
@@ -26,12 +27,15 @@ def build_initial_state(epoch: float) -> State:
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     environment = state["environments"][organisation.slug]
-    playback_ids = {key: entry["id"] for key, asset in environment["assets"].items() for entry in asset["playback_ids"]}
+    playback_id_by_asset = {}
+    for asset_id, asset in environment["assets"].items():
+        for playback in asset["playback_ids"]:
+            playback_id_by_asset[asset_id] = playback["id"]
     return {
         "settings": {},
         "credentials": get_credentials(organisation),
         "objects": {
-            "assets": playback_ids,
+            "assets": playback_id_by_asset,
             "live": environment["live"]["playback_id"],
             "signing_key_id": get_signing_key_id(organisation),
         },

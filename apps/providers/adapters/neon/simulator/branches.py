@@ -1,5 +1,6 @@
 """Branch routes: list, create from a point in the parent's history, update, delete and read the schema."""
 
+from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -77,12 +78,14 @@ def create_branch(world: World, request: Request, project: str) -> Response:
     require_unique_branch_name(world, project_record, name)
     require_branch_quota(world, project_record)
 
-    branch = fork_branch(world, project_record, name, parent, at_ms, by_time=not branch_fields.get("parent_lsn"))
-    endpoints = [add_endpoint(world, project_record, branch["id"]) for _ in body.get("endpoints") or []]
-    operation_specs = [("create_branch", branch["id"], "")]  # (action, branch ID, endpoint ID)
-    operation_specs += [("start_compute", branch["id"], endpoint["id"]) for endpoint in endpoints]
+    is_forked_at_lsn = bool(branch_fields.get("parent_lsn"))
+    branch = fork_branch(world, project_record, name, parent, at_ms, by_time=not is_forked_at_lsn)
+    requested_endpoints = body.get("endpoints") or []  # only their number matters to the simulator
+    endpoints = [add_endpoint(world, project_record, branch["id"]) for _ in requested_endpoints]
+    operation_specs = [OperationSpec("create_branch", branch["id"])]
+    operation_specs += [OperationSpec("start_compute", branch["id"], endpoint["id"]) for endpoint in endpoints]
     operations = start_operations(world, project_record, *operation_specs)
-    branch["waits_for"] = [operation["id"] for operation in operations]
+    branch["waits_for"] = [operation["id"] for operation in operations]  # it is ready once they finish
     request.record_effect("create_branch", branch=branch["id"], name=name, at=format_timestamp(at_ms))
 
     return json_response(
@@ -136,7 +139,7 @@ def delete_branch(world: World, request: Request, project: str, branch: str) -> 
         for endpoint_id, endpoint in project_record["endpoints"].items()
         if endpoint["branch"] != branch
     }
-    operations = start_operations(world, project_record, ("delete_timeline", branch, ""))
+    operations = start_operations(world, project_record, OperationSpec("delete_timeline", branch))
     request.record_effect("delete_branch", branch=branch, name=branch_record["name"])
     return json_response(
         200,
@@ -185,7 +188,7 @@ def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: 
     if at_ms > now_ms:
         raise api_error(400, "the requested point in time is in the future")
     retention_start_ms = now_ms - int(world.settings("neon")["history_retention_seconds"]) * 1000
-    # A preserved branch inherits history from before its creation, which starts at "begins".
+    # History starts at creation, except for a backup made by a restore, which stores its earlier start in "begins".
     history_start_ms = source.get("begins") or int(source["created"] or 0)
     if at_ms < max(retention_start_ms, history_start_ms):
         raise api_error(400, "the requested point in time is outside of the history retention window")
@@ -193,7 +196,7 @@ def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: 
 
 
 def fork_branch(world: World, project: Project, name: str, parent: Branch, at_ms: int, *, by_time: bool) -> Branch:
-    """Add a branch to the project with the parent's history up to `at_ms`."""
+    """Add a branch with the parent's history up to `at_ms`. `by_time` is False if that point was given as an LSN."""
     project["serial"] += 1
     branch = build_branch(
         name,

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -143,7 +144,7 @@ def add_endpoint(world: World, project: Project, branch_id: str) -> dict[str, An
 def _start_operations_and_respond(
     world: World, project: Project, endpoint: dict[str, Any], *actions: str, status: int = 200
 ) -> Response:
-    specs = [(action, endpoint["branch"], endpoint["id"]) for action in actions]
+    specs = [OperationSpec(action, endpoint["branch"], endpoint["id"]) for action in actions]
     started_operations = start_operations(world, project, *specs)
     operations = [serialize_operation(project, operation, world.now_ms()) for operation in started_operations]
     return json_response(

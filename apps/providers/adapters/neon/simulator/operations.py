@@ -1,7 +1,7 @@
 """Asynchronous operations. They run sequentially, and their status is derived from the simulated clock."""
 
 import uuid
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
@@ -15,7 +15,14 @@ RETRY_DELAY_MS = 30_000  # an operation in status "error" succeeds after this de
 TERMINAL_STATUSES = frozenset({"finished", "skipped", "cancelled", "failed"})
 LOCKED_MESSAGE = "project already has running conflicting operations, scheduling of new ones is prohibited"
 Operation = dict[str, Any]
-OperationSpec = tuple[str, str, str]  # action, branch, endpoint
+
+
+class OperationSpec(NamedTuple):
+    """An operation to schedule on a branch, or on its compute endpoint."""
+
+    action: str
+    branch_id: str
+    endpoint_id: str = ""
 
 
 @ROUTES.add("GET", "/projects/{project}/operations")
@@ -65,6 +72,7 @@ def start_operations(world: World, project: Project, *specs: OperationSpec) -> l
     duration_ms = int(settings["operation_seconds"] * 1000)
     earlier_failed = False
     for action, branch_id, endpoint_id in specs:
+        # The settings can make one action fail, either as "error" or as "failed". Empty means that it succeeds.
         failure_mode = settings["failing_as"] if action == settings["failing_action"] else ""
         index = len(project["operations"])
         operation = {
@@ -121,7 +129,7 @@ def serialize_operation(project: Project, operation: Operation, now_ms: int) -> 
     has_failed = status in ("error", "failed")
     if has_failed:
         optional_fields["error"] = "internal: the operation did not succeed"
-    if status == "error":
+    if status == "error":  # temporary, unlike "failed"
         optional_fields["retry_at"] = format_timestamp(operation["ends"] + RETRY_DELAY_MS)
     return {
         "id": operation["id"],

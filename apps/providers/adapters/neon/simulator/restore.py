@@ -1,5 +1,6 @@
 """Instant restore: resets a branch to an earlier point and preserves its old content under another name."""
 
+from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -55,22 +56,29 @@ def restore_branch(world: World, request: Request, project: str, branch: str) ->
 def apply_restore(
     world: World, project: Project, target: Branch, source: Branch, at_ms: int, preserved_name: str
 ) -> list[Operation]:
-    """Replace the target's history, then start and return the restore operations."""
+    """Reset the target branch to the source's content at `at_ms`, and return the operations that this starts.
+
+    With a `preserved_name`, the target's current content is first kept as a backup branch of that name.
+    """
     now_ms = world.now_ms()
     history = [entry for entry in source["history"] if entry["at"] <= at_ms]
     backup = _preserve_branch(world, project, target, preserved_name) if preserved_name else None
-    # The branch reports the state in "meanwhile" until the operations in "waits_for" have finished.
-    target.update(history=history, reset=now_ms, changed=now_ms, meanwhile="resetting", by_time=True)
-    if target["parent"]:
+    target["history"] = history
+    target["reset"] = now_ms
+    target["changed"] = now_ms
+    target["meanwhile"] = "resetting"  # the state to report until the operations in "waits_for" have finished
+    target["by_time"] = True  # report the fork point as a timestamp as well as an LSN
+    if target["parent"]:  # a root branch stays a root
         target["parent"] = backup["id"] if backup else source["id"]
         target["from"] = at_ms  # the fork point
 
     endpoints = project["endpoints"].values()
     endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == target["id"]), "")
-    operation_specs = [("create_timeline", target["id"], "")]  # (action, branch ID, endpoint ID)
-    if endpoint_id:
+    operation_specs = [OperationSpec("create_timeline", target["id"])]
+    if endpoint_id:  # the branch's compute endpoint restarts, which drops its connections
         operation_specs += [
-            (action, target["id"], endpoint_id) for action in ("suspend_compute", "apply_config", "start_compute")
+            OperationSpec(action, target["id"], endpoint_id)
+            for action in ("suspend_compute", "apply_config", "start_compute")
         ]
         project["endpoints"][endpoint_id]["started"] = now_ms
         project["connections_dropped"] += 1
@@ -94,8 +102,10 @@ def _validate_restore_request(
 def _preserve_branch(world: World, project: Project, target: Branch, name: str) -> Branch:
     """Copy the target's current content to a new branch, and reparent the target's children to it."""
     backup = fork_branch(world, project, name, target, world.now_ms(), by_time=True)
-    # The backup takes the target's place: its parent, its fork point and the start of its history.
-    backup.update({"parent": target["parent"], "from": target["from"], "begins": target["created"]})
+    # The backup takes the target's place in the branch tree.
+    backup["parent"] = target["parent"]
+    backup["from"] = target["from"]  # the fork point
+    backup["begins"] = target["created"]  # the start of its history
     for branch in project["branches"].values():
         if branch["parent"] == target["id"]:
             branch["parent"] = backup["id"]

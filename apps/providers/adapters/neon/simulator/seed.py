@@ -14,17 +14,17 @@ def build_initial_state(epoch: float) -> State:
     return {
         "simulation": default_settings(
             operation_seconds=2,
-            operations_end=True,
-            failing_action="",
-            failing_as="failed",
+            operations_end=True,  # False makes operations run forever
+            failing_action="",  # the operation that fails, if any
+            failing_as="failed",  # "failed" is permanent, and "error" is retried
             plan="launch",
             history_retention_seconds=7 * DAY,
             branches_limit=10,
             snapshots_limit=10,
-            rights="full",
-            taken_status=409,
-            restricted="",
-            page=100,
+            rights="full",  # the API key's permissions
+            taken_status=409,  # HTTP status for a duplicate branch name
+            restricted="",  # a reason to prohibit restores
+            page=100,  # maximum page size
         ),
         "tokens": {get_api_key(organisation): organisation.slug for organisation in ORGANISATIONS},
         "projects": {
@@ -90,18 +90,19 @@ def _build_branches(organisation: Organisation, epoch: float, created_ms: int) -
     staging = build_branch(
         "staging",
         at_ms=created_ms,
-        history=history[:1],
+        history=history[:1],  # only the initial schema
         id=f"br-staging-{organisation.slug}",
         parent=main["id"],
     )
     staging["from"] = created_ms  # the fork point
+    through_first_migration = history[:2]
     preserved = build_branch(
-        "main-before-2026-audit", at_ms=created_ms, history=history[:2], id=f"br-kept-{organisation.slug}"
+        "main-before-2026-audit", at_ms=created_ms, history=through_first_migration, id=f"br-kept-{organisation.slug}"
     )
     preview = build_branch(
         "preview-share-links",
         at_ms=int(epoch * 1000),
-        history=history[:-1],
+        history=history[:-1],  # without the latest migration
         parent=main["id"],
         by_time=True,
         id=f"br-preview-{organisation.slug}",
@@ -124,9 +125,9 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, object
         "id": get_project_id(organisation),
         "name": organisation.project_name,
         "organisation": organisation.slug,
-        "org": f"org-{organisation.slug}",
+        "org": f"org-{organisation.slug}",  # Neon's ID for the organisation
         "created": created_ms,
-        "serial": 0,
+        "serial": 0,  # counter for the IDs of new branches, endpoints and snapshots
         "database": organisation.project_name.replace("-", "_"),
         "branches": branches,
         "operations": [],

@@ -57,21 +57,24 @@ def serialize_project_list_item(world: World, record: Project) -> dict[str, obje
 def serialize_branch(world: World, project: Project, record: Branch) -> dict[str, Any]:
     """Serialize a branch. The parent LSN and timestamp are omitted until its operations have finished."""
     now_ms = world.now_ms()
-    is_settled = have_all_finished(project, record["waits_for"], now_ms)
+    pending_operation_ids = record["waits_for"]
+    is_settled = have_all_finished(project, pending_operation_ids, now_ms)
     transitional_state = record["meanwhile"]
     fork_point_ms = record["from"]
+    restore_target_id = record.get("restores")  # set if the branch was created from a snapshot to replace another
 
     optional_fields = {
         "parent_id": record["parent"],
         "pending_state": None if is_settled else "ready",
         "last_reset_at": format_timestamp(record["reset"]) if record["reset"] else None,
         "restored_from": record.get("snapshot"),
-        "restored_as": record.get("restores"),
+        "restored_as": restore_target_id,
     }
     if fork_point_ms and is_settled:
         optional_fields["parent_lsn"] = ms_to_lsn(project["created"], fork_point_ms)
-        optional_fields["parent_timestamp"] = format_timestamp(fork_point_ms) if record["by_time"] else None
-    if record.get("restores"):
+        if record["by_time"]:  # it was forked at a timestamp rather than at an LSN
+            optional_fields["parent_timestamp"] = format_timestamp(fork_point_ms)
+    if restore_target_id:
         optional_fields["restore_status"] = "finalized" if record["finalized"] else "restored"
 
     payload = {

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -28,7 +29,7 @@ def create_snapshot(world: World, request: Request, project: str, branch: str) -
     snapshot = take_snapshot(
         world, project_record, source, at_ms, request.query_param("name"), request.query_param("expires_at")
     )
-    started_operations = start_operations(world, project_record, ("create_timeline", branch, ""))
+    started_operations = start_operations(world, project_record, OperationSpec("create_timeline", branch))
     request.record_effect("create_snapshot", snapshot=snapshot["id"], name=snapshot["name"])
     operations = [serialize_operation(project_record, operation, world.now_ms()) for operation in started_operations]
     return json_response(
@@ -61,7 +62,7 @@ def delete_snapshot(world: World, request: Request, project: str, snapshot: str)
     snapshot_record = _get_snapshot_or_404(project_record, snapshot)
     require_unlocked(world, project_record)
     del project_record["snapshots"][snapshot]
-    operations = start_operations(world, project_record, ("delete_timeline", snapshot_record["branch"], ""))
+    operations = start_operations(world, project_record, OperationSpec("delete_timeline", snapshot_record["branch"]))
     request.record_effect("delete_snapshot", snapshot=snapshot)
     return json_response(
         202,
@@ -83,7 +84,7 @@ def restore_snapshot(world: World, request: Request, project: str, snapshot: str
     new_branch = create_branch_from_snapshot(world, project_record, snapshot_record, target, name)
     if body.get("finalize_restore"):
         _replace_branch(project_record, new_branch, target, preserved_name="")
-    started_operations = start_operations(world, project_record, ("create_branch", new_branch["id"], ""))
+    started_operations = start_operations(world, project_record, OperationSpec("create_branch", new_branch["id"]))
     new_branch["waits_for"] = [operation["id"] for operation in started_operations]
     request.record_effect("restore_snapshot", snapshot=snapshot, branch=new_branch["id"])
 
@@ -109,7 +110,10 @@ def finalize_restore(world: World, request: Request, project: str, branch: str) 
     endpoints = project_record["endpoints"].values()
     endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == branch), "")
     operations = start_operations(
-        world, project_record, ("suspend_compute", branch, endpoint_id), ("start_compute", branch, endpoint_id)
+        world,
+        project_record,
+        OperationSpec("suspend_compute", branch, endpoint_id),
+        OperationSpec("start_compute", branch, endpoint_id),
     )
     request.record_effect("finalize_restore", branch=branch)
     return json_response(

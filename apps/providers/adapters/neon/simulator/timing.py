@@ -31,10 +31,10 @@ def ms_to_lsn(project_created_ms: int, at_ms: int) -> str:
 
 
 def lsn_to_ms(project_created_ms: int, lsn: str) -> int:
-    """Convert an LSN to epoch milliseconds. Raises a 400 if it is invalid."""
+    """Convert a simulated Postgres log sequence number (LSN) to epoch milliseconds. Raises a 400 if it is invalid."""
     if not re.fullmatch(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}", lsn):
         raise api_error(400, f"invalid LSN: {lsn}")
     high, low = (int(part, 16) for part in lsn.split("/"))
-    # An LSN encodes the seconds since project creation. `low` has their last 24 bits, followed by a zero byte.
+    # The simulator's LSN is the seconds since project creation, shifted left 8 bits and split into 32-bit halves.
     seconds = (high << 24) + (low >> 8)
     return project_created_ms + seconds * 1000
