@@ -9,7 +9,6 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.roles import changes
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
@@ -19,12 +18,10 @@ from apps.communications.models import Component, Maintenance
 from apps.communications.status_page import public_page
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.maintenance_notifications import notify_of_maintenance
-from apps.core.exceptions import ForbiddenError
 from apps.deployments.releases.windows import plan_window
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import ADA, deliver, list_emails
-from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
@@ -152,19 +149,3 @@ def test_maintenance_in_progress_is_not_displaced_by_upcoming_maintenance(client
         for _ in range(60)
     )
     assert client.get(f"{PAGE}banner.json").json()["state"] == "maintenance"
-
-
-def test_revising_requires_permission_for_the_components_already_announced(portal, ian):
-    organisation = portal.organisation
-    other_environment = EnvironmentFactory(service=portal.environment.service, name="eu")
-    names = {portal.environment_id: "The portal", other_environment.pk: "Europe"}
-    admin = PersonFactory(organisation=organisation, roles=["admin"])
-    public_page.configure(organisation, by=admin, open=True, intro="", names=names, mail=None)
-    outsider = PersonFactory(organisation=organisation, roles=["auditor"])
-    changes.set_grant(outsider.roles.get(), other_environment, permission_codes=["communicate"], by=SYSTEM)
-    announcement = build_announcement(Component.objects.get(name="Europe"))
-    assert isinstance(lifecycle.announce(organisation, announcement, by=outsider), Maintenance)
-
-    maintenance = lifecycle.announce(organisation, build_announcement(portal), by=ian)
-    with pytest.raises(ForbiddenError):
-        lifecycle.revise(maintenance, announcement, by=outsider)

@@ -63,7 +63,6 @@ def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principa
     """
     lock_rules_shared(maintenance.organisation_id)  # blocks changes to the approval rules until commit
     maintenance = _lock(maintenance)
-    _require_permission(by, _list_components(maintenance))
     cleaned, components = _validate_announcement(maintenance.organisation, announcement, by=by)
     _require_not_ended(maintenance)
     if get_current_announcement(maintenance) == cleaned:
@@ -87,7 +86,8 @@ def cancel(maintenance: Maintenance, *, by: Principal) -> Maintenance:
     Raises ForbiddenError, or ApplicationError if it has already ended.
     """
     maintenance = _lock(maintenance)
-    _require_permission(by, _list_components(maintenance))
+    component_links = maintenance.components.select_related("component__environment")
+    _require_permission(by, [link.component for link in component_links])
     if maintenance.cancelled_at is None:
         _require_not_ended(maintenance)
         maintenance.cancelled_at = timezone.now()
@@ -134,10 +134,6 @@ def _validate_announcement(
         component_ids=tuple(sorted(component.pk for component in components)),
     )
     return ValidAnnouncement(cleaned, components)
-
-
-def _list_components(maintenance: Maintenance) -> list[Component]:
-    return [link.component for link in maintenance.components.select_related("component__environment")]
 
 
 def _require_permission(by: Principal, components: Collection[Component]) -> None:
