@@ -1,6 +1,5 @@
 """Branch routes: list, create from a point in the parent's history, update, delete and read the schema."""
 
-from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -17,7 +16,7 @@ from .account import (
     require_unique_branch_name,
 )
 from .computes import add_endpoint
-from .operations import require_unlocked, serialize_operation, start_operations
+from .operations import OperationSpec, require_unlocked, serialize_operation, start_operations
 from .seed import build_branch
 from .timing import format_timestamp, lsn_to_ms, parse_timestamp_ms
 

@@ -2,14 +2,13 @@
 
 from typing import Any
 
-from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
 from .account import Project, api_error, get_branch_or_404, get_default_branch_id, get_project_or_404
-from .operations import require_unlocked, serialize_operation, start_operations
+from .operations import OperationSpec, require_unlocked, serialize_operation, start_operations
 from .timing import format_timestamp
 
 ROUTES = Routes()

@@ -1,6 +1,5 @@
 """Instant restore: resets a branch to an earlier point and preserves its old content under another name."""
 
-from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -16,7 +15,7 @@ from .account import (
     require_unique_branch_name,
 )
 from .branches import BRANCHES_PATH, fork_branch, resolve_point_ms
-from .operations import Operation, require_unlocked, serialize_operation, start_operations
+from .operations import Operation, OperationSpec, require_unlocked, serialize_operation, start_operations
 from .timing import format_timestamp
 
 ROUTES = Routes()

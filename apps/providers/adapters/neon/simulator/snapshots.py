@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from apps.providers.adapters.neon.simulator.operations import OperationSpec
 from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -10,7 +9,7 @@ from apps.providers.simulation.world import World
 from . import serializers
 from .account import Branch, Project, api_error, get_branch_or_404, get_project_or_404, require_branch_quota
 from .branches import BRANCHES_PATH, fork_branch, resolve_point_ms
-from .operations import require_unlocked, serialize_operation, start_operations
+from .operations import OperationSpec, require_unlocked, serialize_operation, start_operations
 
 ROUTES = Routes()
 
