@@ -44,7 +44,7 @@ def update_service(world: World, request: Request, service_id: str) -> Response:
     trigger = request.json_object().get("autoDeployTrigger")
     if trigger not in ("commit", "checksPass", "off"):
         return _build_error(ErrorDetails(400, "invalid autoDeployTrigger"))
-    app.state["held"] = trigger == "off"
+    app.state["held"] = trigger == "off"  # "held" means that new releases are not deployed automatically
     if trigger != "off":
         app.settings["auto_deploy_trigger"] = trigger
     request.record_effect("auto_deploy", trigger=trigger)
@@ -66,7 +66,7 @@ def roll_back(world: World, request: Request, service_id: str) -> Response:
         return _build_error(ErrorDetails(404, "deploy not found"))
     if app.get_status(target) is not RolloutStatus.SUCCEEDED or not app.get_release(target["release"])["available"]:
         return _build_error(ErrorDetails(400, "deploy is not available for rollback"))
-    rollout = app.start_rollout({target["release"]: 100})
+    rollout = app.start_rollout(shares={target["release"]: 100})  # 100% of traffic
     request.record_effect("rollback", deploy=deploy_id)
     return json_response(201, _serialize_deploy(app, rollout))
 
@@ -106,6 +106,7 @@ def _get_app(world: World, service_id: str) -> HostedApp:
 
 
 def _paginate(request: Request, key: str, items: list[Record]) -> Response:
+    """Return a page in Render's list format, which wraps each item under `key` with a cursor (here, its position)."""
     entries = [{key: item, "cursor": str(position)} for position, item in enumerate(items, start=1)]
     remaining = entries[request.int_query_param("cursor", 0) :]
     limit = request.int_query_param("limit", 20)
@@ -121,8 +122,10 @@ def _get_deploy_id(rollout: Record) -> str:
 
 
 def _serialize_service(app: HostedApp, request: Request) -> Record:
-    is_image = bool(app.settings["image_tag"])
-    created_at = format_iso_millis(app.releases[-1]["created"])
+    is_image = bool(app.settings["image_tag"])  # otherwise the service is built from Git
+    is_auto_deploy_off = app.state["held"]
+    oldest_release = app.releases[-1]
+    created_at = format_iso_millis(oldest_release["created"])
     runtime = "image" if is_image else "python"
     source = {"imagePath": f"docker.io/example/{APP_NAME}"} if is_image else {"branch": "main"}
     return source | {
@@ -131,8 +134,8 @@ def _serialize_service(app: HostedApp, request: Request) -> Record:
         "slug": APP_NAME,
         "type": "web_service",
         "ownerId": "tea-d0simulated000000001",
-        "autoDeploy": "no" if app.state["held"] else "yes",
-        "autoDeployTrigger": "off" if app.state["held"] else app.settings["auto_deploy_trigger"],
+        "autoDeploy": "no" if is_auto_deploy_off else "yes",
+        "autoDeployTrigger": "off" if is_auto_deploy_off else app.settings["auto_deploy_trigger"],
         "createdAt": created_at,
         "updatedAt": created_at,
         "dashboardUrl": f"https://dashboard.render.com/web/{SERVICE_ID}",
@@ -192,7 +195,7 @@ def _scale(world: World, params: dict[str, object]) -> object:
 
 
 def _reuse_commit(world: World, params: dict[str, object]) -> dict[str, object]:
-    """Give the newest release the commit of an earlier one, as a deploy for changed variables has."""
+    """Simulate a deploy that only changed variables, by giving the newest release the commit of an earlier one."""
     app = HostedApp(world, SLUG)
     original = next(release for release in app.releases if release["version"] == params["version"])
     app.releases[0]["commit"] = original["commit"]

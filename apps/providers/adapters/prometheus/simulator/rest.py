@@ -24,7 +24,7 @@ def instant_query(world: World, request: Request) -> Response:
     """Evaluate an expression at one instant."""
     eval_time = _parse_time(world, _get_param(request, "time"))
     result_type, result = _execute_query(world, request, eval_time)
-    clock_offset = _get_clock_offset(world)
+    clock_offset = _get_clock_offset(world)  # subtracting it converts simulated time to the client's real time
 
     def format_sample(sample_time: float, value: float) -> list[object]:
         return [sample_time - clock_offset, _format_sample_value(value)]
@@ -60,7 +60,8 @@ def range_query(world: World, request: Request) -> Response:
             raise api_error(400, "bad_data", 'invalid expression type "range vector" for range query')
         vector = result if result_type == "vector" else [({}, result)]  # a scalar is one series without labels
         for labels, value in vector:
-            sample = [eval_time - _get_clock_offset(world), _format_sample_value(value)]
+            real_time = eval_time - _get_clock_offset(world)  # the simulated clock runs ahead of the client's
+            sample = [real_time, _format_sample_value(value)]
             values_by_labels.setdefault(to_label_key(labels), []).append(sample)
 
     matrix = [{"metric": dict(labels), "values": values} for labels, values in values_by_labels.items()]
@@ -97,6 +98,7 @@ def health_check(world: World, request: Request) -> Response:
 
 
 def _execute_query(world: World, request: Request, eval_time: float) -> tuple[str, Any]:
+    """Evaluate the request's PromQL query. Return its result type ("scalar", "vector" or "matrix") and the result."""
     expression = _get_param(request, "query")
     context = QueryContext(world, get_organisation_slug(world, request), eval_time)
     try:

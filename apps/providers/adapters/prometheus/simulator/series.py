@@ -48,7 +48,10 @@ class Series:
 
 
 def iter_series(context: QueryContext) -> Iterator[Series]:
-    """Yield all series of the context's organisation."""
+    """Yield the organisation's simulated series: `up`, request counters by status, and a duration histogram.
+
+    A counter is defined by a function that returns its increment for one minute of simulated traffic.
+    """
     service = get_organisation(context.slug).project_name
     common_labels = {"job": service, "service": service, "instance": f"{service}:8080"}
     yield Series({"__name__": "up", **common_labels}, increment=lambda minute: 0.0, gauge_value=1.0)

@@ -58,7 +58,10 @@ class Resolvers:
         self.app, self.request = app, request
 
     def build_roots(self) -> dict[str, Record]:
-        """Return the root values. Each token type has its own entry points."""
+        """Return the root resolvers for GraphQL queries and mutations.
+
+        A project token may query `projectToken`, while other tokens may query `apiToken` and `projects` instead.
+        """
         instance = {
             "serviceId": SERVICE_ID,
             "serviceName": APP_NAME,
@@ -102,7 +105,7 @@ class Resolvers:
         rollout = self._find_rollout(arguments["id"])
         if not self._serialize(rollout)["canRollback"]:
             raise FieldError("Cannot rollback this deployment")
-        self.app.start_rollout({rollout["release"]: 100})
+        self.app.start_rollout(shares={rollout["release"]: 100})  # 100% of traffic
         self.request.record_effect("deployment_rolled_back", deployment=arguments["id"])
         # Simulate an error that is returned although the rollback took effect.
         if message := self.app.settings["rollback_error"]:
@@ -116,11 +119,12 @@ class Resolvers:
         raise FieldError("Deployment not found")
 
     def _serialize(self, rollout: Record) -> Record:
-        """Serialize a rollout as a Railway deployment. Its status last changed when a later rollout replaced it."""
+        """Serialize one of the simulated app's rollouts as a Railway deployment."""
         app = self.app
         release = app.get_release(rollout["release"])
         status = app.get_status(rollout)
         is_active = rollout is app.serving_rollout
+        # Its status last changed when the first later rollout finished and replaced it, or else when it started.
         later_end_times = [later["ends"] for later in app.rollouts if later["number"] > rollout["number"]]
         updated_at = min(later_end_times, default=rollout["started"])
         return {
@@ -185,12 +189,12 @@ def _seed(state: State) -> None:
 
 
 def _change_variables(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: deploy the newest image again with other variables."""
+    """Simulate a user changing environment variables, which redeploys the newest image as a new release."""
     app = HostedApp(world, SLUG)
     previous = app.releases[0]
     release = add_release(app.state, params["version"], app.now, **params["variables"])
     release.update(digest=previous["digest"], commit=previous["commit"])
-    app.start_rollout({release["number"]: 100}, "redeploy")
+    app.start_rollout(shares={release["number"]: 100}, trigger="redeploy")  # 100% of traffic
     return {"reference": _get_reference(app, release)}
 
 

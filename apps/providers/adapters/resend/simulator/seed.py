@@ -16,7 +16,13 @@ def get_sending_domain(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Seed one team with a sending domain per organisation."""
     return {
-        "simulation": default_settings(domain_status="verified", limit=5, daily_quota=0, busy=0),
+        "simulation": default_settings(
+            domain_status="verified",
+            limit=5,  # requests per second, as reported in the rate limit headers
+            daily_quota=0,  # 0 means unlimited
+            busy=0,  # how many repeated requests get a 409 "still in progress"
+        ),
+        # API key -> [organisation slug, whether it has full access instead of sending access only]
         "keys": {
             get_api_key(organisation, full=full): [organisation.slug, full]
             for organisation in ORGANISATIONS

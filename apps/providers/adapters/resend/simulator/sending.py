@@ -85,7 +85,8 @@ def list_emails(world: World, request: Request) -> Response:
 def cancel_email(world: World, request: Request, key: str) -> Response:
     """Cancel a scheduled email."""
     email = _get_email_or_404(world, request, key)
-    if not email["sent"].get("scheduled_at"):
+    payload = email["sent"]  # as the client submitted it
+    if not payload.get("scheduled_at"):
         raise api_error(422, "validation_error", "Only scheduled emails can be canceled.")
     email["canceled"] = True
     request.record_effect("cancel", mail=key)
@@ -104,7 +105,8 @@ def _run_idempotently(world: World, request: Request, handler: Callable[[], dict
     cache_key = f"{get_team_slug(world, request)} {request.path} {idempotency_key}"
     previous_request = stored_responses.get(cache_key)
     if previous_request and world.now() - previous_request["at"] < IDEMPOTENCY_TTL_SECONDS:
-        if world.settings("resend")["busy"] > 0:  # the number of repeats still to be answered with "in progress"
+        # The "busy" setting simulates a slow first request: that many repeats get a 409 before the replay.
+        if world.settings("resend")["busy"] > 0:
             world.settings("resend")["busy"] -= 1
             message = "Same idempotency key used while original request is still in progress"
             raise api_error(409, "concurrent_idempotent_requests", message)
@@ -177,12 +179,13 @@ def _require_verified_sender(world: World, slug: str, sender: str) -> None:
 
 
 def _require_daily_quota(world: World, slug: str, emails: Sequence[object]) -> None:
+    """Raise a 429 if these emails would exceed the team's quota, which counts recipients over the last 24 hours."""
     quota = world.settings("resend")["daily_quota"]
     if not quota:  # unlimited
         return
     window_start = world.now() - 24 * 3600
     recent_emails = [
-        record["sent"]
+        record["sent"]  # the payload as the client submitted it
         for record in world.state("resend")["mails"].values()
         if record["team"] == slug and record["at"] > window_start
     ]
@@ -221,15 +224,16 @@ def _get_last_event(world: World, email: dict[str, Any]) -> str:
     """Return an email's simulated delivery status, which advances with its age."""
     if email["canceled"]:
         return "canceled"
-    if email["sent"].get("scheduled_at"):
+    payload = email["sent"]  # as the client submitted it
+    if payload.get("scheduled_at"):
         return "scheduled"
     age_seconds = world.now() - email["at"]
     if age_seconds < 1:
         return "queued"
     if age_seconds < 3:
         return "sent"
-    recipients = _as_list(email["sent"]["to"])
-    has_bounced = any("bounced@resend.dev" in recipient for recipient in recipients)
+    recipients = _as_list(payload["to"])
+    has_bounced = any("bounced@resend.dev" in recipient for recipient in recipients)  # Resend's test address
     return "bounced" if has_bounced else "delivered"
 
 

@@ -121,9 +121,10 @@ def serialize_project(organization: str) -> dict[str, Any]:
 
 
 def matches_query_filters(world: World, request: Request, organization: str) -> bool:
-    """Return True if the query's environment filter includes the simulated data.
+    """Validate the query's project filter, and return whether its environment filter matches the simulated data.
 
-    Raises a 403 for another organisation's project, and a 400 for a project slug, as servers older than summer 2026 do.
+    All simulated data is in "production". Raises a 403 for another organisation's project. Raises a 400 for a project
+    slug instead of an ID, as Sentry versions before summer 2026 do.
     """
     own_project = serialize_project(organization)
     for requested_id in request.query.get("project", []):

@@ -28,10 +28,10 @@ def ingest_envelope(world: World, request: Request, project: str) -> Response:
     # Each error has an item header with the type "event" and the length of its payload.
     error_count = sum(1 for line in lines if line.get("type") == "event" and "length" in line)
     if error_count:
-        minute = str(int(world.now() // 60 * 60))
+        minute_start = str(int(world.now() // 60 * 60))
         counts_by_organisation = world.state("sentry").setdefault("sent", {})
-        counts = counts_by_organisation.setdefault(slug, {})
-        counts[minute] = counts.get(minute, 0) + error_count
+        counts_by_minute = counts_by_organisation.setdefault(slug, {})
+        counts_by_minute[minute_start] = counts_by_minute.get(minute_start, 0) + error_count
         request.record_effect("events", errors=error_count)
     envelope_header = lines[0] if lines else {}
     return json_response(200, {"id": envelope_header.get("event_id")})

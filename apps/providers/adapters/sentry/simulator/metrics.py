@@ -80,6 +80,7 @@ def get_outcome_stats(world: World, request: Request, organization: str) -> Resp
     has_matching_data = matches_query_filters(world, request, organization)
     minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
     accepted = sum(count_accepted_errors(world, organization, minute) for minute in minute_stats)
+    # Errors come from the simulated site's failed requests, and from envelopes that clients have sent.
     received = sum(
         minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats
     )
@@ -118,9 +119,9 @@ def _count_events(world: World, organization: str, dataset: str, search: str, mi
     settings = world.settings("sentry")
     if dataset == "errors":
         return count_accepted_errors(world, organization, minute)
-    if dataset != "spans" or not settings["traces"]:
+    if dataset != "spans" or not settings["traces"]:  # "traces" is whether tracing is enabled
         return 0
-    if "span.status" in search and not settings["statuses"]:  # the simulated spans have no status
+    if "span.status" in search and not settings["statuses"]:  # "statuses" is whether spans report a status
         return 0
     selects_failures = "!span.status:[ok,cancelled,unknown]" in search
     return minute.failures if selects_failures else minute.requests

@@ -50,7 +50,7 @@ def _is_valid_version(version: str) -> bool:
 
 @ROUTES.add("GET", RELEASES_PATH, PROJECT_RELEASES_PATH)
 def list_releases(world: World, request: Request, organization: str, name: str = "") -> Response:
-    """Return a page of releases, newest first."""
+    """Return a page of releases, newest first. `name`, the project slug in one of the routes, is ignored."""
     require_organisation(world, request, organization)
     require_scope(world, *RELEASE_READ_SCOPES)
     query = request.query_param("query")
@@ -145,7 +145,8 @@ def serialize_release(organization: str, record: dict[str, Any]) -> dict[str, ob
 
 def paginated_response(world: World, request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with previous and next cursors in the `Link` header."""
-    page_size = min(request.int_query_param("per_page", 100), world.settings("sentry")["page"])
+    max_page_size = world.settings("sentry")["page"]
+    page_size = min(request.int_query_param("per_page", 100), max_page_size)
     cursor = request.query_param("cursor") or "0:0:0"  # value:offset:is_previous
     offset = int(cursor.split(":")[1])
     previous_offset = max(0, offset - page_size)

@@ -20,7 +20,12 @@ def build_initial_state(epoch: float) -> State:
     """Seed every promoted release with its deploy."""
     return {
         "simulation": default_settings(
-            dropped_percent=0, incomplete_minutes=1, traces=True, statuses=True, scopes=SCOPES, page=100
+            dropped_percent=0,  # of error events
+            incomplete_minutes=1,  # how much recent data is marked as incomplete
+            traces=True,  # whether tracing is enabled
+            statuses=True,  # whether spans report a status
+            scopes=SCOPES,
+            page=100,  # the maximum page size
         ),
         "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "releases": {organisation.slug: _seed_releases(organisation, epoch) for organisation in ORGANISATIONS},
