@@ -77,7 +77,8 @@ def list_addons(world: World, request: Request, ref: str) -> Response:
 def run_read_only_query(world: World, request: Request, ref: str) -> Response:
     """Return 201 with rows for the few supported queries.
 
-    These are the Postgres start time, the list of migration tables, the contents of those tables and the catalogue.
+    Each is recognised by a substring. They read the schema catalogue, the list of migration tables, the applied
+    migrations and the Postgres start time.
     """
     project = require_project(world, request, ref)
     sql = str(request.json_object().get("query"))
@@ -112,6 +113,7 @@ def _list_catalogue_rows(project: Project) -> list[dict[str, str]]:
     """Return the catalogue of a database that has only the migration history table."""
     versions = [row["version"] for row in _list_migration_rows(project)]
     history_path = ["supabase_migrations", "schema_migrations"]
+    # Each record is [kind, path, signature, attributes].
     records = [
         ["schema", ["public"], "", {}],
         ["table", history_path, "", {}],

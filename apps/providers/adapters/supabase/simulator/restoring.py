@@ -10,7 +10,10 @@ Project = dict[str, Any]
 def start_restore(
     world: World, project: Project, kind: str, target_ms: int, history: list[dict[str, Any]] | None = None
 ) -> None:
-    """Start a restore to `target_ms`. For a restore point, `history` is the content that it saved."""
+    """Start a restore to the time `target_ms`.
+
+    A project's history stands in for its data. Pass `history` to restore what a restore point saved instead.
+    """
     settings: State = world.settings("supabase")
     start_ms = world.now_ms() + int(settings["begins_after_seconds"] * 1000)
     if history is None:
@@ -34,7 +37,7 @@ def get_project_status(world: World, project: Project) -> str:
     now = world.now_ms()
     if not job or now < job["begins"]:
         return str(project["status"])
-    ending = job["how"]
+    ending = job["how"]  # the simulated result: "well", "failed" or "never"
     if ending == "never" or now < job["ends"]:
         return "RESTORING"
     return "RESTORE_FAILED" if ending == "failed" else str(project["status"])

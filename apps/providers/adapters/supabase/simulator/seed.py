@@ -15,18 +15,18 @@ def build_initial_state(epoch: float) -> State:
         "simulation": default_settings(
             restore_seconds=600,
             begins_after_seconds=0,
-            restore_ends="well",
+            restore_ends="well",  # or "failed" or "never"
             plan="pro",
-            pitr=True,
-            window_days=7,
+            pitr=True,  # whether the point-in-time recovery add-on is enabled
+            window_days=7,  # how far back it can restore
             lag_seconds=120,
             restore_points=True,
             point_seconds=5,
             point_ends="AVAILABLE",
             completed_on=True,
             rights="full",
-            status="",
-            unhealthy=[],
+            status="",  # overrides the project's status if set
+            unhealthy=[],  # the names of services that report as unhealthy
             refusal_status=400,
             requests_per_minute=0,
         ),
@@ -62,7 +62,10 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 
 
 def _build_project(organisation: Organisation, epoch: float) -> dict[str, object]:
-    """Build a project with one history entry per promoted release, daily backups and a recent restore point."""
+    """Build a project with daily backups and a recent restore point.
+
+    `history` stands in for the database's contents, with one entry per release that went live.
+    """
     created_ms = int((epoch - PROJECT_AGE) * 1000)
     history = [{"at": created_ms, "text": "initial schema"}]
     for release in organisation.releases:
@@ -76,7 +79,7 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, object
         created_at = epoch - days_ago * DAY + DAY / 2  # the newest backup is half a day old
         backups.append({"id": FIRST_BACKUP_ID + number, "at": int(created_at * 1000)})
 
-    point = {"completes": int((epoch - 10 * MINUTE) * 1000), "history": history, "status": "AVAILABLE"}
+    restore_point = {"completes": int((epoch - 10 * MINUTE) * 1000), "history": history, "status": "AVAILABLE"}
     return {
         "ref": get_project_ref(organisation),
         "name": organisation.project_name,
@@ -85,7 +88,7 @@ def _build_project(organisation: Organisation, epoch: float) -> dict[str, object
         "status": "ACTIVE_HEALTHY",
         "history": history,
         "backups": backups,
-        "points": {RESTORE_POINT_NAME: point},
-        "restore": None,
-        "restores": 0,
+        "points": {RESTORE_POINT_NAME: restore_point},
+        "restore": None,  # the latest restore job
+        "restores": 0,  # the number of restores started
     }

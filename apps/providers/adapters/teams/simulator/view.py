@@ -40,6 +40,7 @@ def _render_message(message: dict[str, Any]) -> str:
 
 
 def _render_text(element: dict[str, Any]) -> str:
+    """Render an Adaptive Card text element as HTML. It has either plain `text` or styled fragments in `inlines`."""
     runs = element.get("inlines") or [{"text": element.get("text", "")}]
     html = ""
     for text_run in runs:

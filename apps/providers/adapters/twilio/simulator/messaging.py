@@ -74,10 +74,12 @@ def create_message(world: World, request: Request, account: str) -> Response:
         raise _api_error(400, RECIPIENT_UNSUBSCRIBED, form["To"])
     if not form.get("Body"):
         raise _api_error(400, BODY_REQUIRED, form["To"])
-    if world.settings("twilio")["trial"]:
+    if world.settings("twilio")["trial"]:  # a trial account can only send templates, not its own text
         raise _api_error(400, TRIAL_TEMPLATE_REQUIRED, form["To"])
     sender = form.get("From", account_state["number"])
-    return _queue_delivery(world, request, "SM", {"from": sender, "to": form["To"], "body": form["Body"]})
+    return _queue_delivery(
+        world, request, sid_prefix="SM", resource={"from": sender, "to": form["To"], "body": form["Body"]}
+    )
 
 
 @ROUTES.add("POST", f"{ACCOUNT_PATH}/Calls.json")
@@ -85,11 +87,16 @@ def create_call(world: World, request: Request, account: str) -> Response:
     """Start a call that speaks the given TwiML."""
     account_state = _authenticate(world, request, account)
     form = request.form()
+    # The numbers are Twilio's error codes for calls.
     _validate_numbers(world, account_state, form, sender_error=21210, region_error=21215, trial_error=21219)
     if not form.get("Twiml") and not form.get("Url"):
         raise _api_error(400, URL_REQUIRED, form["To"])
     return _queue_delivery(
-        world, request, "CA", {"from": account_state["number"], "to": form["To"]}, twiml=form.get("Twiml", "")
+        world,
+        request,
+        sid_prefix="CA",
+        resource={"from": account_state["number"], "to": form["To"]},
+        twiml=form.get("Twiml", ""),
     )
 
 
@@ -97,10 +104,10 @@ def create_call(world: World, request: Request, account: str) -> Response:
 def get_message_or_call(world: World, request: Request, account: str, sid: str) -> Response:
     """Return a message or call with its current status."""
     _authenticate(world, request, account)
-    delivery = world.state("twilio")["orders"].get(sid)
+    delivery = world.state("twilio")["orders"].get(sid)  # "orders" holds the queued texts and calls
     if delivery is None:
         raise _api_error(404, NOT_FOUND, sid)
-    resource = delivery["shown"]
+    resource = delivery["shown"]  # the fields that the API returns
     age_seconds = world.now() - delivery["at"]
     if age_seconds < DELIVERY_DELAY_SECONDS:
         return json_response(200, {**resource, "status": "queued"})
@@ -114,13 +121,15 @@ def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, obj
     """Control action: return the form and signature that Twilio would send for this status and URL."""
     delivery = world.state("twilio")["orders"][params["sid"]]
     kind = "Message" if params["sid"].startswith("SM") else "Call"
-    resource = delivery["shown"]
+    resource = delivery["shown"]  # the message or call as the API returns it
     form = {f"{kind}Sid": params["sid"], f"{kind}Status": params["status"], "To": resource["to"]}
     if delivery.get("error_code"):
         form |= {"MessageStatus": "undelivered", "ErrorCode": str(delivery["error_code"])}
 
     account_state = world.state("twilio")["accounts"][resource["account_sid"]]
-    signed_text = params["address"] + "".join(name + form[name] for name in sorted(form))
+    # Twilio signs the callback URL followed by the sorted form fields.
+    callback_url = params["address"]
+    signed_text = callback_url + "".join(name + form[name] for name in sorted(form))
     digest = hmac.new(account_state["token"].encode(), signed_text.encode(), "sha1").digest()
     return {"form": form, "signature": base64.b64encode(digest).decode()}
 

@@ -10,7 +10,12 @@ def build_initial_state(epoch: float) -> State:
     """Create an account with one phone number for every organisation."""
     return {
         "simulation": default_settings(
-            trial=False, verified=[], stopped=[], countries_off=[], registered=True, extra_numbers=[]
+            trial=False,
+            verified=[],  # the recipients that a trial account may contact
+            stopped=[],  # the recipients who have unsubscribed
+            countries_off=[],  # blocked dialling prefixes
+            registered=True,  # whether the sender is registered for texts to +1 numbers
+            extra_numbers=[],
         ),
         "accounts": {
             _get_account_sid(organisation): {

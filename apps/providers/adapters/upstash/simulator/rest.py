@@ -79,7 +79,7 @@ def run_path_command(world: World, request: Request, command_path: str) -> Respo
     """Run a command given in the path, such as `/get/foo`. A body becomes its last argument."""
     if request.path.startswith(management.PATH_PREFIX):
         return json_response(404, {"error": "not found"})
-    result = _run_command(world, request, _parse_command(request, None))
+    result = _run_command(world, request, _parse_command(request, body=None))
     return json_response(400 if "error" in result else 200, result, **_build_sync_header(world))
 
 
@@ -112,8 +112,8 @@ def _run_command(world: World, request: Request, command: Sequence[object]) -> d
     organisation = state["tokens"].get(token) or state["read_only_tokens"][token]
     keys = state["databases"][organisation]
     name = _get_command_name(command)
-    needs_standard_token = name in WRITE_COMMANDS or name in ("SCAN", "KEYS")
-    if read_only and needs_standard_token:
+    needs_full_access = name in WRITE_COMMANDS or name in ("SCAN", "KEYS")  # read-only tokens cannot list keys
+    if read_only and needs_full_access:
         return {"error": f"NOPERM this user has no permissions to run the '{name.lower()}' command"}
     if state["simulation"]["exhausted"]:
         return {"error": "ERR max daily request limit exceeded. Limit: 10000, Usage: 10000."}

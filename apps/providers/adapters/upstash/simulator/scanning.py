@@ -16,7 +16,11 @@ class CommandError(ValueError):
 
 
 def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[object]:
-    """Return the next cursor and a batch, which may be empty mid-scan or contain a duplicate."""
+    """Run SCAN and return the next cursor and a batch of keys.
+
+    As in Redis, a batch may be empty mid-scan or contain a duplicate. `settings` controls how often that happens.
+    Keys are visited in the order of their slot, a number derived from the key.
+    """
     # The arguments are the cursor followed by pairs of option name and value.
     option_pairs = zip(arguments[1::2], arguments[2::2], strict=False)
     options = {name.upper(): value for name, value in option_pairs}
@@ -31,7 +35,7 @@ def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[obj
     # The cursor encodes both the number of earlier batches and the slot to resume from.
     iteration, start_slot = divmod(cursor, SLOT_COUNT)
     next_iteration = iteration + 1
-    # Redis iterates over a hash table, so deleting returned keys must not skip others. Slots are therefore fixed.
+    # A key's slot never changes, so deleting keys during a scan cannot cause others to be skipped.
     sorted_keys = sorted(keys, key=lambda key: (_get_slot(key), key))
     remaining_keys = [key for key in sorted_keys if _get_slot(key) >= start_slot]
     empty_every = int(settings.get("empty_every", 0))
@@ -58,7 +62,10 @@ def _get_slot(key: str) -> int:
 
 
 def _take_batch(remaining_keys: list[str], count: int) -> tuple[list[str], int | None]:
-    """Return about `count` keys and the next slot, or None at the end. Keys that share a slot are never split."""
+    """Return about `count` keys, and the slot at which the next batch starts or None at the end.
+
+    `remaining_keys` is sorted by hash slot. A scan resumes at a slot, so a batch must include all keys of its slots.
+    """
     if len(remaining_keys) <= count:
         return remaining_keys, None
     next_slot = _get_slot(remaining_keys[count])

@@ -18,15 +18,15 @@ def get_management_credentials(organisation: Organisation) -> str:
 
 
 def build_initial_state(epoch: float) -> State:
-    """Create a populated database per organisation. Motion Mavericks' holds its cached share pages."""
+    """Create a database with sample keys for each organisation."""
     databases = {organisation.slug: _build_keys(organisation) for organisation in ORGANISATIONS}
     return {
         "simulation": default_settings(
-            batch=500,
-            empty_every=3,
-            duplicates=True,
+            batch=500,  # the maximum size of a SCAN batch
+            empty_every=3,  # every third SCAN batch is empty
+            duplicates=True,  # SCAN returns some keys twice
             read_only=False,
-            exhausted=False,
+            exhausted=False,  # whether the daily request limit has been reached
             backup_seconds=20,
             maintenance=False,
         ),
@@ -63,7 +63,7 @@ def _build_keys(organisation: Organisation) -> dict[str, str]:
     """Return sample sessions, rate limit counters and cached pages."""
     keys = {f"session:{organisation.slug}:{index:04d}": "signed-in" for index in range(214)}
     keys.update({f"rate:{organisation.slug}:{index:03d}": str(index % 60) for index in range(96)})
-    if organisation is MOTION_MAVERICKS:
+    if organisation is MOTION_MAVERICKS:  # the demo organisation whose site has share links
         keys.update({f"share:{index:05d}": _build_cached_page(index) for index in range(SHARE_LINK_COUNT)})
         keys.update({f"milestone:{index:03d}": "cached" for index in range(41)})
     else:

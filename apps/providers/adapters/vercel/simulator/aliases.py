@@ -33,6 +33,7 @@ def list_aliases(world: World, request: Request) -> Response:
         for name, entry in _list_alias_entries(project, production_only=bool(rollback_target)):
             if domain_filter and name != domain_filter:
                 continue
+            # An alias that already points to the rollback target would not move.
             if entry["deployment"] != rollback_target:
                 aliases.append(serializers.serialize_alias(world.state("vercel"), project, name, entry))
     return json_response(200, {"aliases": aliases, "pagination": {"count": len(aliases), "next": None, "prev": None}})
@@ -117,6 +118,7 @@ def _list_team_projects(world: World, request: Request) -> list[Project]:
 
 
 def _list_alias_entries(project: Project, *, production_only: bool = False) -> list[tuple[str, Alias]]:
+    """Return the project's production aliases by name and, unless `production_only`, its other aliases."""
     entries = list(project["aliases"].items())
     if not production_only:
         entries.extend(project["others"].items())

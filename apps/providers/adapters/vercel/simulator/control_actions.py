@@ -12,7 +12,7 @@ from .seed import add_organisation, build_deployment
 
 
 def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Create a production deployment. It goes live unless the project is pinned, where it stays STAGED."""
+    """Simulate pushing a release. Once built, it goes live unless a rollback has pinned production to another one."""
     state = world.state("vercel")
     project = state["projects"][params["project"]]
     project_deployments = [
@@ -61,9 +61,9 @@ def fail_build(world: World, params: dict[str, object]) -> dict[str, object]:
 
 
 def switch_production(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Point every production alias at a deployment immediately, without an alias job.
+    """Point every production alias at a deployment immediately, instead of gradually through a background job.
 
-    Any running job is finished first; otherwise its remaining moves would leave the aliases permanently inconsistent.
+    A job that is already running is finished first, or it would later move some of the aliases elsewhere.
     """
     state = world.state("vercel")
     project = state["projects"][params["project"]]
@@ -77,7 +77,10 @@ def switch_production(world: World, params: dict[str, Any]) -> dict[str, object]
 
 
 def finish_alias_jobs(world: World, params: dict[str, object]) -> dict[str, object]:
-    """Finish every project's running alias job now, including jobs configured never to end."""
+    """Finish all jobs that are moving domains to another deployment, even those configured never to end.
+
+    Returns the IDs of the affected projects under "arrived".
+    """
     now_ms = world.now_ms()
     busy_projects = [
         candidate
@@ -90,7 +93,7 @@ def finish_alias_jobs(world: World, params: dict[str, object]) -> dict[str, obje
 
 
 def inspect_project(world: World, params: dict[str, object]) -> dict[str, object]:
-    """Return the project's live deployment, after applying any alias moves that are due."""
+    """Return the project's live deployment, and whether its domains are still being moved to another one."""
     project = world.state("vercel")["projects"][params["project"]]
     traffic.apply_due_moves(project, world.now_ms())
     return {

@@ -30,7 +30,8 @@ def list_deployments(world: World, request: Request) -> Response:
         if is_visible and _matches_filters(state, request, deployment):
             matches.append(serializers.serialize_deployment_summary(state, deployment))
 
-    limit = min(request.int_query_param("limit", 20), int(world.settings("vercel")["deployments_page"]))
+    max_page_size = int(world.settings("vercel")["deployments_page"])
+    limit = min(request.int_query_param("limit", 20), max_page_size)
     page = matches[:limit]
     has_more = len(matches) > limit
     pagination = {
@@ -122,7 +123,8 @@ def create_deployment(world: World, request: Request) -> Response:
     deployment.update({"target": body.get("target"), "substate": None, "ready_at": world.now_ms() + build_ms})
     meta = body.get("meta") or {}
     deployment["meta"] = {str(key): str(value) for key, value in meta.items()}
-    deployment["stays_staged"] = body.get("autoAssignCustomDomains") is False
+    deployment["stays_staged"] = body.get("autoAssignCustomDomains") is False  # it will not go live once built
+    # A simulator setting decides whether a rebuild uses the original's environment variables or the current ones.
     if settings["redeploy_env"] == "original" and "env" in source:
         deployment["env"] = dict(source["env"])
     else:
