@@ -15,7 +15,11 @@ from .records import Channel, Modal, Workspace
 
 
 def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: `user` clicks the button `action` on the message `ts`, or on an ephemeral `message`."""
+    """Simulate a user clicking a button, and return the interaction payload.
+
+    `params` has the "user", the button's "action" ID, and either a stored message's "ts" or, because command responses
+    are not stored in a channel, a whole "message" with its "channel".
+    """
     workspace = _get_workspace(world, params)
     if "message" in params:
         channel = _get_channel(workspace, params["channel"])
@@ -72,7 +76,10 @@ def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, obje
 
 
 def submit_modal(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: the user enters `values` (by block ID) in the modal `view` and submits it."""
+    """Simulate a user submitting a modal, and return the interaction payload.
+
+    `params` has the modal's ID in "view", and the entered "values" by block ID.
+    """
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
     modal["values"].update(params.get("values", {}))
@@ -86,12 +93,16 @@ def submit_modal(world: World, params: dict[str, Any]) -> dict[str, object]:
         **_build_payload(world, workspace, "view_submission", modal["user"]),
         "view": {**modal["view"], "id": modal["id"], "state": {"values": state}},
     }
+    # If it is sent over Socket Mode, the envelope ID matches the app's acknowledgement to this modal.
     modal["envelope_id"] = _deliver_if_requested(world, params, "interactive", payload)
     return payload
 
 
 def respond_to_submission(world: World, params: dict[str, Any]) -> Modal:
-    """Control action: apply the app's HTTP `response` to the modal `view`. Without one, close the modal."""
+    """Apply the app's response to a modal submission, and return the modal.
+
+    `params` has the modal's ID in "view", and the app's HTTP "response". Without a response, the modal closes.
+    """
     workspace = _get_workspace(world, params)
     modal = _get_open_modal(workspace, params["view"])
     modals.apply_response(workspace, modal, params.get("response") or {})
@@ -99,9 +110,10 @@ def respond_to_submission(world: World, params: dict[str, Any]) -> Modal:
 
 
 def receive_acknowledgement(world: World, connection: WebSocketConnection, acknowledgement: dict[str, Any]) -> None:
-    """Record a Socket Mode acknowledgement and, if it is for a submission, apply it to the modal."""
-    world.websocket_messages.append({"slug": "slack", "name": connection.name, "said": acknowledgement})
-    workspace = world.state("slack")["workspaces"][connection.name]
+    """Log the app's Socket Mode acknowledgement. If it answers a modal submission, apply its response to the modal."""
+    organisation_slug = connection.name
+    world.websocket_messages.append({"slug": "slack", "name": organisation_slug, "said": acknowledgement})
+    workspace = world.state("slack")["workspaces"][organisation_slug]
     for modal in list(workspace.get("modals", {}).values()):
         if modal.get("envelope_id") and modal["envelope_id"] == acknowledgement.get("envelope_id"):
             modals.apply_response(workspace, modal, acknowledgement.get("payload") or {})
@@ -112,6 +124,7 @@ def list_command_responses(world: World, slug: str) -> list[dict[str, object]]:
     """Return the app's Socket Mode responses to slash commands, oldest first."""
     messages = socket_mode.list_received_messages(world, slug)
     payloads = [message.get("payload") or {} for message in messages]
+    # Of the app's acknowledgements, only responses to commands have text. Their blocks are optional.
     return [{"blocks": [], **payload} for payload in payloads if "text" in payload]
 
 
@@ -180,8 +193,9 @@ def _build_payload(world: World, workspace: Workspace, payload_type: str, user_i
 def _deliver_if_requested(
     world: World, params: dict[str, object], envelope_type: str, payload: dict[str, object]
 ) -> str:
-    """Send the payload over Socket Mode if `over_line` is set, and return the envelope's ID or ""."""
-    if not params.get("over_line"):
+    """Send the payload to the app over Socket Mode if the caller asked for that. Return the envelope's ID, or ""."""
+    uses_socket_mode = params.get("over_line")
+    if not uses_socket_mode:
         return ""
     accepts_response = envelope_type == "slash_commands" or payload["type"] == "view_submission"
     envelope = {"type": envelope_type, "payload": payload, "accepts_response_payload": accepts_response}

@@ -88,7 +88,7 @@ def post_ephemeral(world: World, request: Request, workspace: Workspace, fields:
     workspace["ephemeral"].append(
         {**_parse_content(fields), "ts": ts, "channel": channel["id"], "user": fields["user"]}
     )
-    del workspace["ephemeral"][:-MAX_EPHEMERAL_MESSAGES]
+    del workspace["ephemeral"][:-MAX_EPHEMERAL_MESSAGES]  # keep only the latest
     request.record_effect("whisper", channel=channel["id"], user=fields["user"], ts=ts)
     return {"message_ts": ts}
 

@@ -27,7 +27,7 @@ def issue_trigger(world: World, workspace: Workspace, user_id: str) -> str:
 
 @register_method("views.open", writes=True)
 def open_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
-    """Open a modal in exchange for a trigger. It replaces the user's open modal, if any."""
+    """Open a modal, replacing the user's open one. Needs the single-use trigger ID of a recent user interaction."""
     trigger = workspace.get("triggers", {}).get(str(fields.get("trigger_id")))
     if trigger is None:
         raise api_error("invalid_trigger_id")

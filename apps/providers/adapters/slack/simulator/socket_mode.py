@@ -48,7 +48,7 @@ def accept_websocket(world: World, request: Request) -> dict[str, object] | None
 
 
 def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: send `envelope` {type, payload, …} over the workspace's latest connection."""
+    """Send `params["envelope"]`, a Socket Mode message, to the app over the workspace's latest connection."""
     envelope = {"envelope_id": str(uuid.uuid4()), "accepts_response_payload": False, **params["envelope"]}
     connections = _list_connections(world, params)
     if not connections:
@@ -78,6 +78,7 @@ def list_received_messages(world: World, slug: object) -> list[Fields]:
 
 
 def _list_connections(world: World, params: dict[str, object]) -> list[WebSocketConnection]:
+    """Return the organisation's open Slack WebSockets. A connection's slug is the simulator's, not the tenant's."""
     return [
         connection
         for connection in world.websockets

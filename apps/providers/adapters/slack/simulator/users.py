@@ -10,7 +10,8 @@ from .workspace import Fields, api_error, register_method
 @register_method("auth.test")
 def auth_test(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, object]:
     """Return the identity of the token's bot and workspace."""
-    bot, team = workspace["bot"], workspace["team"]
+    bot = workspace["bot"]
+    team = workspace["team"]
     return {
         "url": f"https://{team['domain']}.slack.example/",
         "team": team["name"],

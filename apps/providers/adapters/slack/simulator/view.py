@@ -32,7 +32,7 @@ BOLD_RE = re.compile(r"(?<!\w)\*([^*\n]+)\*(?!\w)")
 
 @ROUTES.add("GET", "/view/{organisation}/{channel}")
 def channel_page(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """Render a channel's messages, newest first."""
+    """Render a channel's messages, newest first. `?as=` selects the Slack user to act as."""
     workspace = world.state("slack")["workspaces"].get(organisation, {"channels": {}})
     for conversation in workspace["channels"].values():
         if channel in (conversation["id"], conversation["name"]):
@@ -59,8 +59,9 @@ def redirect_to_channel(world: World, request: Request) -> Response:
 
 @ROUTES.add("POST", "/view/{organisation}/{channel}", mutates=False)
 def submit_interaction(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """Deliver an interaction submitted from the page to the app over Socket Mode (`over_line`)."""
+    """Deliver a click, command or modal submission from the simulated channel page to the app."""
     form = request.form()
+    # "over_line" sends the interaction over Socket Mode, instead of only building its payload.
     params = {**form, "organisation": organisation, "channel": channel, "over_line": True}
     try:
         _run_interaction(world, form, params)
@@ -75,9 +76,9 @@ def submit_interaction(world: World, request: Request, organisation: str, channe
 
 def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any]) -> None:
     """Run the interaction that the submitted form's fields identify. The default is a slash command."""
-    if form.get("close"):
+    if form.get("close"):  # a modal's close button: applying an empty response closes it
         interactions.respond_to_submission(world, params)
-    elif form.get("view"):
+    elif form.get("view"):  # a modal's submit button
         values = {name.removeprefix(VALUE_PREFIX): text for name, text in form.items() if name.startswith(VALUE_PREFIX)}
         interactions.submit_modal(world, {**params, "values": values})
     elif form.get("callback_id"):
@@ -93,18 +94,21 @@ def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any])
 
 
 def _render_modal(modal: Modal) -> str:
-    """Render a modal as a page. One without inputs refreshes, because the app may update it."""
+    """Render a modal as an HTML page."""
     view = modal["view"]
     blocks = "".join(
         _render_input(modal, block) if block["type"] == "input" else _render_block(block) for block in view["blocks"]
     )
     submit_button = f"<button>{_render_text_object(view['submit'])}</button> " if "submit" in view else ""
+    title = _render_text_object(view["title"])
+    close_label = _render_text_object(view.get("close"))
     body = (
-        f'<h1>{_render_text_object(view["title"])}</h1><p>Simulated Slack modal.</p><form method="post">'
+        f'<h1>{title}</h1><p>Simulated Slack modal.</p><form method="post">'
         f'<input type="hidden" name="view" value="{escape(modal["id"])}">'
         f'<input type="hidden" name="user" value="{escape(modal["user"])}">{blocks}<p>{submit_button}'
-        f'<button name="close" value="1" formnovalidate>{_render_text_object(view.get("close"))}</button></p></form>'
+        f'<button name="close" value="1" formnovalidate>{close_label}</button></p></form>'
     )
+    # Refresh to show the app's updates, except on a form (0), where that would discard the user's input.
     refresh_seconds = 0 if submit_button else REFRESH_SECONDS
     return render_document(view["title"]["text"], body, refresh_seconds=refresh_seconds)
 
@@ -122,7 +126,7 @@ def _render_input(modal: Modal, block: dict[str, Any]) -> str:
     if not block.get("optional"):
         attributes += " required"
 
-    if "options" in element:
+    if "options" in element:  # checkboxes are shown as a dropdown too, in which "No" means unchecked
         options = "".join(
             _render_option(option["value"], _render_text_object(option["text"]), selected_value=value)
             for option in element["options"]
@@ -148,13 +152,17 @@ def _render_channel(world: World, workspace: Workspace, conversation: Channel, s
         _render_message(workspace, message, user_select) for message in reversed(conversation["messages"])
     )
     title = f"#{conversation['name']} · {workspace['team']['name']}"
-    empty_html = "<p>No messages yet.</p>"
+    if not messages_html:
+        messages_html = "<p>No messages yet.</p>"
+    command_form = _render_command_form(workspace, selected_user)
+    ephemeral_html = _render_ephemeral_messages(world, workspace, conversation)
+    direct_message_links = _render_direct_message_links(workspace)
     body = (
         f"<h1>{escape(title)}</h1><p>Simulated Slack channel. "
-        f"Newest first.</p>{_render_command_form(workspace, selected_user)}"
+        f"Newest first.</p>{command_form}"
         f'<form method="post"><input type="hidden" name="user" value="{escape(selected_user)}">'
-        f"{_render_ephemeral_messages(world, workspace, conversation)}</form>"
-        f"{messages_html or empty_html}{_render_direct_message_links(workspace)}"
+        f"{ephemeral_html}</form>"
+        f"{messages_html}{direct_message_links}"
     )
     return render_document(title, body, refresh_seconds=REFRESH_SECONDS)
 
@@ -278,7 +286,7 @@ def _render_link_or_mention(token: str) -> str:
     url, _, label = token.partition("|")
     if url.startswith(("http://", "https://")):
         return f'<a href="{_render_plain_text(url)}">{_render_plain_text(label or url)}</a>'
-    if not token.startswith(("@", "!", "#")):
+    if not token.startswith(("@", "!", "#")):  # the prefixes for a user, a group such as !here, and a channel
         return escape(f"<{token}>")
     name = token.lstrip("@!")
     return f"<mark>@{escape(name)}</mark>"

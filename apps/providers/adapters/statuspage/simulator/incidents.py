@@ -53,7 +53,7 @@ def create_incident(world: World, request: Request, page: str) -> Response:
         "incident_updates": [],
     }
     status_page["incidents"][incident_id] = incident
-    _apply_changes(world, status_page, incident, {"body": "", **payload})
+    _apply_changes(world, status_page, incident, {"body": "", **payload})  # a body, even empty, posts the first update
     request.record_effect("incident", incident=incident_id, name=payload["name"])
     return json_response(201, _serialize_incident(status_page, incident))
 
@@ -67,6 +67,7 @@ def update_incident(world: World, request: Request, page: str, key: str) -> Resp
     incident = _require_incident(world, status_page, key)
     _validate_payload(world, status_page, payload)
     _apply_changes(world, status_page, incident, payload)
+    # The `resolve_resets` setting simulates a page on which resolving an incident also restores its components.
     if payload.get("status") == "resolved" and world.settings("statuspage")["resolve_resets"]:
         for component_id in incident["component_ids"]:
             status_page["components"][component_id]["status"] = "operational"
@@ -81,7 +82,7 @@ def list_incidents_by_status(world: World, request: Request, page: str) -> Respo
     _, _, list_name = request.path.rpartition("/")
     statuses = STATUSES_BY_LIST[list_name]
     matches = [incident for incident in _list_newest_first(status_page) if incident["status"] in statuses]
-    return _paginate(request, status_page, matches, "per_page")
+    return _paginate(request, status_page, matches, size_param="per_page")
 
 
 @ROUTES.add("GET", "/pages/{page}/incidents")
@@ -90,7 +91,7 @@ def list_incidents(world: World, request: Request, page: str) -> Response:
     status_page = require_page(world, request, page)
     search_term = request.query_param("q").lower()
     matches = [incident for incident in _list_newest_first(status_page) if search_term in _get_search_text(incident)]
-    return _paginate(request, status_page, matches, "limit")
+    return _paginate(request, status_page, matches, size_param="limit")
 
 
 @ROUTES.add("GET", "/pages/{page}/incidents/{key}")
@@ -169,7 +170,7 @@ def _apply_changes(
         incident[f"{incident['status']}_at"] = now
     should_notify = payload.get("deliver_notifications", True) is not False
     if should_notify:
-        status_page["mails"] += 1
+        status_page["mails"] += 1  # counts the emails that subscribers would have received
     number = len(incident["incident_updates"]) + 1
     update = {
         "id": f"{incident['id']}u{number}",

@@ -20,6 +20,7 @@ def get_page_id(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Create a page with components for every organisation."""
     return {
+        # By default there is no rate limit (0). `limit_status` is the HTTP status for exceeding one.
         "simulation": default_settings(requests_a_minute=0, limit_status=420, resolve_resets=False, error_lists=False),
         "keys": {get_api_key(organisation): organisation.slug for organisation in ORGANISATIONS},
         "pages": {organisation.slug: _build_page(organisation, epoch) for organisation in ORGANISATIONS},
@@ -57,12 +58,12 @@ def _build_page(organisation: Organisation, epoch: float) -> dict[str, object]:
         "domain": f"status.{organisation.slug}.example",
         "components": components,
         "incidents": _build_open_incidents(organisation, first_component_id, epoch),
-        "mails": 0,
+        "mails": 0,  # the number of emails sent to subscribers
     }
 
 
 def _build_open_incidents(organisation: Organisation, component_id: str, epoch: float) -> dict[str, object]:
-    """Seed Motion Mavericks with an open incident that carries another integration's metadata."""
+    """Return the seeded incidents by ID. Only the Motion Mavericks demo organisation has one, with Jira metadata."""
     if organisation is not MOTION_MAVERICKS:
         return {}
     timestamp = format_iso_millis(epoch - 3600)

@@ -12,11 +12,12 @@ def get_api_key(organisation: Organisation, kind: str = "rk") -> str:
 def build_initial_state(epoch: float) -> State:
     """Create an account with a balance for every organisation."""
     return {
+        # `balance_right` is whether restricted keys may read the balance.
         "simulation": default_settings(livemode=True, balance_right=True, failing_payments_percent=5),
         "keys": {
             get_api_key(organisation, kind): organisation.slug
             for organisation in ORGANISATIONS
-            for kind in ("rk", "sk")
+            for kind in ("rk", "sk")  # a restricted key and a secret key
         },
         "accounts": {
             organisation.slug: _build_account(organisation, number)

@@ -56,7 +56,7 @@ def restore_pitr(world: World, request: Request, ref: str) -> Response:
     earliest, latest = get_recovery_window(world)
     if not earliest <= target_time <= latest:
         raise api_error(_get_error_status(world), "recovery_time_target_unix is outside of the available backups")
-    return _accept_restore(world, request, project, "pitr", target_time * 1000)
+    return _accept_restore(world, request, project, "pitr", target_ms=target_time * 1000)
 
 
 @ROUTES.add("POST", f"{BACKUPS_PATH}/restore")

@@ -21,7 +21,7 @@ def inspect_project(world: World, params: dict[str, object]) -> dict[str, object
     """Return the project's database contents, status, restore points and restore count."""
     project = _get_project(world, params)
     return {
-        "holds": [entry["text"] for entry in project["history"]],
+        "holds": [entry["text"] for entry in project["history"]],  # the database is modelled as a list of writes
         "migrations": [entry["migration"] for entry in project["history"] if entry.get("migration")],
         "status": get_project_status(world, project),
         "restore_points": list(project["points"]),

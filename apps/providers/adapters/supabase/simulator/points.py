@@ -26,8 +26,8 @@ def create_restore_point(world: World, request: Request, ref: str) -> Response:
         raise api_error(400, f"A restore point named {name} already exists")
     settings = world.settings("supabase")
     project["points"][name] = {
-        "completes": world.now_ms() + int(settings["point_seconds"] * 1000),
-        "history": list(project["history"]),
+        "completes": world.now_ms() + int(settings["point_seconds"] * 1000),  # it is pending until then
+        "history": list(project["history"]),  # a copy of the database contents
         "status": settings["point_ends"],  # reported once the restore point completes
     }
     request.record_effect("create_restore_point", project=ref, name=name)
@@ -56,6 +56,7 @@ def restore_to_point(world: World, request: Request, ref: str) -> Response:
     if point is None:
         raise api_error(404, "Restore point not found")
     require_active(world, project)
+    # A restore point has the time at which it completed, and a copy of the database contents ("history").
     start_restore(world, project, "point", target_ms=point["completes"], history=point["history"])
     request.record_effect("restore", project=ref, way="point", name=name)
     return empty_response(201)
@@ -75,9 +76,10 @@ def _parse_name(request: Request) -> str:
 
 def _serialize_point(world: World, name: str, point: dict[str, Any]) -> dict[str, object]:
     """Serialize a restore point. The `completed_on` setting controls whether its completion time is included."""
-    is_complete = point["completes"] <= world.now_ms()
+    completes_at_ms = point["completes"]
+    is_complete = completes_at_ms <= world.now_ms()
     payload: dict[str, object] = {"name": name, "status": point["status"] if is_complete else "PENDING"}
     if world.settings("supabase")["completed_on"]:
-        completed_at = datetime.fromtimestamp(point["completes"] / 1000, UTC).isoformat()
+        completed_at = datetime.fromtimestamp(completes_at_ms / 1000, UTC).isoformat()
         payload["completed_on"] = completed_at if is_complete else None
     return payload
