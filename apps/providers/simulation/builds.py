@@ -22,8 +22,8 @@ def describe_branch_build(world: World, project: Project, branch: str) -> dict[s
 def describe_build(world: World, project: Project, repository: Repository, sha: str) -> dict[str, object]:
     """Return a build's version, commit, author, message and `broken` flag.
 
-    The version is that of the latest release in the commit. The build is broken if it includes a broken release and no
-    fix.
+    The version is that of the latest release in the commit, with a "+SHA" suffix if there are other changes. The build
+    is broken if it includes a broken release, unless the name of another change contains "fix".
     """
     commit = repository["commits"][sha]
     changes = set(repository["trees"][commit["tree"]])  # a simulated tree lists release versions and other changes
@@ -68,6 +68,7 @@ def revert_migration(world: World, repository: Repository, migration: str) -> No
     for project in world.state("supabase")["projects"].values():
         if project["name"] != repository["name"]:
             continue
+        # Keep the history entry, but clear its migration so that it no longer counts as applied.
         project["history"] = [
             {**entry, "migration": ""} if entry.get("migration") == migration else entry for entry in project["history"]
         ]

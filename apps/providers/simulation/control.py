@@ -121,7 +121,7 @@ def add_faults(app: "SimulatorApp", request: Request) -> Response:
 
 @ROUTES.add("DELETE", "/faults")
 def clear_faults(app: "SimulatorApp", request: Request) -> Response:
-    """Remove all fault rules, or only those matching `mark`, which are then returned with their counters."""
+    """Remove all fault rules. With `?mark=`, remove only those whose request filter contains it, and return them."""
     mark = request.query_param("mark")
     removed_rules = [fault.as_json() for fault in app.faults.rules if mark in fault.mark]
     app.faults.clear(mark)

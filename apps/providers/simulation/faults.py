@@ -65,7 +65,7 @@ class Fault:
             valid_kinds = ", ".join(sorted(FAULT_KINDS))
             raise UnknownFaultError(f"Unknown fault kind or field: {invalid_input}. Valid kinds: {valid_kinds}.")
         if isinstance(rule.get("retry_after"), int | float):
-            rule = {**rule, "retry_after": str(rule["retry_after"])}
+            rule = {**rule, "retry_after": str(rule["retry_after"])}  # it is sent as a header
         return cls(**rule)
 
     @property
@@ -84,10 +84,11 @@ class Fault:
         if not re.search(self.path, request.original_path) or not self.matches_mark(request):
             return False
         is_read = not mutates
+        # `reads` is True to match only reads, False for only writes, and None for both.
         return self.reads is None or self.reads == is_read
 
     def matches_mark(self, request: Request) -> bool:
-        """Return True if the `mark` regex is empty, or is found in the path, Authorization header or body."""
+        """Return True if the regex `mark`, which limits a fault to one caller's requests, is empty or matches."""
         if not self.mark:
             return True
         path_and_auth = f"{request.original_path}\n{request.headers.get('authorization', '')}\n"
@@ -113,7 +114,7 @@ class FaultInjector:
         return fault
 
     def clear(self, mark: str = "") -> None:
-        """Remove all rules, or only those whose mark contains `mark`."""
+        """Remove all fault rules or, given `mark`, only those whose request filter (their own `mark`) contains it."""
         if mark:
             self.rules = [fault for fault in self.rules if mark not in fault.mark]
         else:
@@ -127,13 +128,13 @@ class FaultInjector:
             if not fault.matches(slug, request, mutates):
                 continue
             fault.seen += 1
-            if fault.seen > fault.skip:
+            if fault.seen > fault.skip:  # the first `skip` matching requests pass unharmed
                 fault.hits += 1
                 return fault
         return None
 
     def capture_stale_state(self, slug: str, previous_state: State, request: Request) -> None:
-        """After a write, store the previous state in each matching `stale` rule that has none yet."""
+        """After a write, give the state from before it to the "stale" rules, which then serve it to reads."""
         for fault in self.rules:
             if fault.is_awaiting_stale_state(slug) and fault.matches_mark(request):
                 fault.slug = slug
@@ -141,7 +142,11 @@ class FaultInjector:
                 fault.past_since = time.monotonic()
 
     def get_stale_state(self, slug: str, request: Request) -> dict[str, object] | None:
-        """Return the stale state to serve to this read, or None for the current state. Flapping rules alternate."""
+        """Return an earlier state to serve to this read, simulating a lagging API, or None for the current state.
+
+        A "stale" rule keeps the state from before a write in `past`, and serves it for `seconds`. A flapping rule
+        serves it only on every other read.
+        """
         for fault in self.rules:
             if fault.kind != "stale" or fault.is_exhausted:
                 continue

@@ -108,7 +108,7 @@ def find_merge_base(repository: Repository, sha: str, other_sha: str) -> str:
 
 
 def write_merge_tree(repository: Repository, base: str, head: str) -> str:
-    """Store the tree that results from merging `head` into `base`, and return its SHA."""
+    """Store the tree of a three-way merge of `head` into `base`, and return its SHA. A tree is a set of changes."""
     common_changes = get_changes(repository, find_merge_base(repository, base, head))
     base_changes = get_changes(repository, base)
     head_changes = get_changes(repository, head)

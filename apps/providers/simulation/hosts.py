@@ -118,12 +118,14 @@ class HostSimulator:
         }
 
     def _is_mutating(self, request: Request) -> bool:
+        """Return whether the request changes state: by the simulator's own test, else its route, else its method."""
         if self.mutates and not request.path.startswith(SITE_PATH):
             return self.mutates(request)
         match = self.routes.find(request.method, request.path)
         return match.route.mutates if match else request.method not in ("GET", "HEAD", "OPTIONS")
 
     def _authorize(self, world: World, request: Request) -> Response | None:
+        """Return an error response if the request is not authorised, or else None. The hosted site is public."""
         if request.path.startswith(SITE_PATH):
             return None
         if denial := self.authorize(world, request):
@@ -136,6 +138,7 @@ class HostSimulator:
         return None
 
     def _serve_site(self, world: World, request: Request) -> Response:
+        """Respond as the hosted application: with its live version, and status 500 if that release is broken."""
         app = HostedApp(world, self.slug)
         release = app.get_release(app.serving_rollout["release"])
         headers = {"x_version": release["version"], "x_deployment_id": self.get_reference(app, release)}
@@ -180,7 +183,7 @@ class HostSimulator:
         return self._report(world, params)
 
     def _report(self, world: World, params: dict[str, object]) -> dict[str, object]:
-        """Return the true state: traffic and references by version, whether releases are on hold, and rollouts."""
+        """Return the simulator's actual state for tests: traffic and references by version, and rollout progress."""
         app = HostedApp(world, self.slug)
         latest_rollout = app.rollouts[0]
         return {

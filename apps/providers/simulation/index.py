@@ -66,7 +66,7 @@ def _describe_simulator(world: World, slug: str, url: str) -> dict[str, object]:
         organisation.slug: simulator.describe_connection(world.state(slug), organisation)
         for organisation in ORGANISATIONS
     }
-    if simulator.secondary_url_setting:
+    if simulator.secondary_url_setting:  # the provider has a second URL setting, which this simulator serves too
         for connection in connections.values():
             connection["settings"][simulator.secondary_url_setting] = url
     default_connection = connections[simulator.default_organisation.slug]

@@ -184,18 +184,18 @@ def get_organisation(slug: str) -> Organisation:
 
 
 def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
-    """Build an organisation from the `join` control action's {organisation, versions, flags?}.
+    """Build a simulated organisation from the parameters of the `join` control action.
 
-    `releases`, a list of {version, commit, author, age, message}, can replace `versions`.
-    The last version is live, and a version has the same commit in every organisation.
-    Ids use only the slug's letters, so slugs must differ in their letters.
+    `params` has the slug as "organisation", optional "flags", and either "versions" or full "releases" (version,
+    commit, author, age and message). The last one is live. Simulators derive IDs from only the letters of the slug, so
+    two slugs must differ in their letters.
     """
     slug = str(params["organisation"])
     versions = [str(version) for version in params.get("versions", ())]
     default_release_fields = [
         {
             "version": version,
-            "commit": hashlib.sha256(version.encode()).hexdigest()[:7],
+            "commit": hashlib.sha256(version.encode()).hexdigest()[:7],  # the same in every organisation
             "author": "Tom Okafor",
             "age": (len(versions) - index) * DAY,
             "message": version,

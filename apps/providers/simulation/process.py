@@ -37,7 +37,7 @@ class Simulators:
         self.port = port
         self.data_dir = data_dir
         self._before_exec = before_exec
-        self._urls: dict[str, tuple[str, str]] = {}
+        self._urls: dict[str, tuple[str, str]] = {}  # by simulator: its URLs on the shared port and on its own
         self._log = tempfile.TemporaryFile("w+")  # noqa: SIM115 - lives as long as this object
         self._process: subprocess.Popen[str] | None = None
 

@@ -50,7 +50,7 @@ class MinuteStats:
 def iter_minutes(
     world: World, slug: str, since: float, until: float, *, include_partial: bool = False
 ) -> Iterator[MinuteStats]:
-    """Yield stats for each complete minute that starts in [`since`, `until`), skipping silenced minutes.
+    """Yield stats for each complete minute that starts in [`since`, `until`), except during a simulated data gap.
 
     Times are in epoch seconds. `include_partial` adds the elapsed part of the current minute.
     """
@@ -68,7 +68,11 @@ def iter_minutes(
 
 
 def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float) -> MinuteStats:
-    """Interpolate between healthy and broken metrics by the share of broken aliases, unless a spike is forced."""
+    """Return the site's metrics for the minute at `start`, of which `elapsed_fraction` has passed.
+
+    They lie between the healthy and the broken values, by the share of domains that serve a broken release. A spike
+    that was forced through the control API overrides them.
+    """
     broken_fraction = get_broken_fraction(world, _get_organisation(slug), start)
     forced_spike = _find_active_override(world, "rises", slug, start)
     error_percent = HEALTHY_ERROR_PERCENT + (BROKEN_ERROR_PERCENT - HEALTHY_ERROR_PERCENT) * broken_fraction
@@ -92,6 +96,8 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         for minute in iter_minutes(world, slug, now - HOUR, now)
         if minute.failures > minute.requests * ALERT_ERROR_RATE
     ]
+
+    # Without a failure in the last hour, report an alert that was resolved an hour ago.
     firing = False
     started_at = now - HOUR
     ended_at = now - HOUR
@@ -108,7 +114,7 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         "labels": labels,
         "annotations": {"summary": "Error rate above 5%"},
         "startsAt": format_iso_seconds(started_at),
-        "endsAt": "0001-01-01T00:00:00Z" if firing else format_iso_seconds(ended_at),
+        "endsAt": "0001-01-01T00:00:00Z" if firing else format_iso_seconds(ended_at),  # Go's zero time: not ended
         "generatorURL": "http://prometheus.example:9090/graph",
         "fingerprint": f"{slug_hash:08x}{service_hash:08x}",
     }
@@ -123,9 +129,10 @@ def _find_streak_start(failing_minutes: list[int]) -> int:
 
 
 def get_broken_fraction(world: World, organisation: Organisation, timestamp: float) -> float:
-    """Return the fraction (0 to 1) of the organisation's aliases that served a broken release at `timestamp`."""
+    """Return the fraction (0 to 1) of the organisation's domains (aliases) with a broken release at `timestamp`."""
     state = world.state("vercel")
     project = state["projects"][organisation.project]
+    # Simulated state advances only when it is read, so catch up first.
     traffic.finish_builds(state, world.now_ms())
     traffic.apply_due_moves(project, world.now_ms())
     aliases = list(project["aliases"].values())
@@ -136,13 +143,17 @@ def get_broken_fraction(world: World, organisation: Organisation, timestamp: flo
 
 
 def _serves_broken_release(state: State, alias: Alias, at_ms: float) -> bool:
-    """Return True if the alias served a broken release at `at_ms`. A move reaches visitors after the edge delay."""
+    """Return True if the domain (alias) served a broken release at `at_ms`.
+
+    After a move, visitors still get the previous deployment ("before") until the CDN's edge delay has passed.
+    """
     edge_delay_ms = state["simulation"]["edge_delay_seconds"] * 1000
     has_propagated = at_ms >= alias["moved_at"] + edge_delay_ms
     deployment_id = alias["deployment"] if has_propagated else alias["before"]
     deployment = state["deployments"].get(deployment_id)
     if not deployment or not deployment["broken"]:
         return False
+    # Only the last move is stored, so do not count the time before this deployment went live.
     promoted_ms: int = deployment["promoted_at"] or 0
     return at_ms >= promoted_ms
 
@@ -152,7 +163,7 @@ def _get_organisation(slug: str) -> Organisation:
 
 
 def _find_active_override(world: World, kind: str, slug: str, timestamp: float) -> dict[str, Any] | None:
-    """Return the latest override of this kind that is active at `timestamp`, or None."""
+    """Return the latest forced error spike ("rises") or data gap ("silences") active at `timestamp`, or None."""
     overrides: list[dict[str, Any]] = world.state("site").get(kind, {}).get(slug, [])
     for override in reversed(overrides):
         ends_at = override["until"] or math.inf
@@ -167,7 +178,10 @@ def _deterministic_noise(slug: str, start: int, metric: str) -> float:
 
 
 def start_override(world: World, kind: str, params: dict[str, Any], **fields: object) -> dict[str, object]:
-    """Start an open-ended override at the minute that began `since_minutes` ago (default: now)."""
+    """Override an organisation's site metrics from `since_minutes` ago (default: now) until further notice.
+
+    `kind` is "rises" for a forced error spike, or "silences" for missing data. `fields` are stored with the override.
+    """
     slug = _get_organisation(str(params["organisation"])).slug
     since = world.now() - MINUTE * float(params.get("since_minutes", 0))
     minute_start = since - since % MINUTE
@@ -178,7 +192,7 @@ def start_override(world: World, kind: str, params: dict[str, Any], **fields: ob
 
 
 def end_overrides(world: World, kind: str, params: dict[str, object]) -> dict[str, object]:
-    """End all active overrides of this kind at the start of the current minute."""
+    """End an organisation's forced error spikes ("rises") or data gaps ("silences") at the start of this minute."""
     overrides_by_slug = world.state("site").get(kind, {})
     overrides = overrides_by_slug.get(params["organisation"], [])
     active_overrides = [override for override in overrides if override["until"] is None]

@@ -22,7 +22,7 @@ class Redirect(NamedTuple):
 
 
 def apply_due_moves(project: Project, now_ms: int) -> None:
-    """Apply the alias moves of the project's job that are due."""
+    """Move each domain (alias) whose time has come to the deployment of the project's rollback or promotion job."""
     job = project.get("job")
     if not job:
         return
@@ -40,7 +40,7 @@ def apply_due_moves(project: Project, now_ms: int) -> None:
 
 
 def finish_builds(state: State, now_ms: int) -> None:
-    """Mark finished builds as READY. Production builds go live unless the project is pinned."""
+    """Mark finished builds as READY. Production builds go live, unless a rollback has pinned the project."""
     for deployment in state["deployments"].values():
         if deployment["state"] not in ("QUEUED", "BUILDING"):
             continue
@@ -73,7 +73,10 @@ def start_job(
     failing_aliases: Iterable[str] = (),
     completes: bool,
 ) -> AliasJob:
-    """Start moving all aliases to the deployment over `seconds`. Unless `completes`, the last never moves."""
+    """Start a job that moves the project's domains (aliases) to the deployment, one by one over `seconds`.
+
+    The moves of `failing_aliases` fail. Unless `completes`, the last one never happens, which simulates a stuck job.
+    """
     aliases = list(project["aliases"])
     moves: list[AliasMove] = []
     for number, alias in enumerate(aliases, start=1):
@@ -98,7 +101,7 @@ def start_job(
 
 
 def complete_job(project: Project, now_ms: int) -> None:
-    """Apply all pending moves of the project's job immediately."""
+    """Finish the project's rollback or promotion now, by moving each remaining domain (alias) to its deployment."""
     if project["job"] is None:
         return
     for move in project["job"]["moves"]:
@@ -161,9 +164,9 @@ def find_redirect(project: Project, path: str) -> Redirect | None:
 
 
 def get_served_deployment(world: World, project_id: str, alias_index: int) -> Deployment:
-    """Return the deployment that visitors to this alias currently get.
+    """Return the deployment that visitors to the project's domain (alias) number `alias_index` currently get.
 
-    The edge lags behind the API by `edge_delay_seconds`.
+    The CDN keeps serving the previous deployment for `edge_delay_seconds` after the API reports a move.
     """
     state = world.state("vercel")
     project = state["projects"][project_id]

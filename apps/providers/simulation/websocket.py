@@ -28,9 +28,10 @@ class WebSocketConnection(asyncio.Protocol):
     """One WebSocket connection. Uvicorn creates it for an upgrade request and passes it the request's bytes."""
 
     def __init__(self, config: Any, server_state: Any, app_state: object) -> None:
+        """Uvicorn calls this with its own configuration and state for each WebSocket upgrade."""
         self.app = config.loaded_app
-        self.name = ""  # the owner, set by the simulator
-        self.slug = ""
+        self.name = ""  # the client's name, which the simulator supplies during the handshake
+        self.slug = ""  # the simulator that serves this connection
         self.session: dict[str, Any] = {}  # the simulator's per-connection state
         self._timer: asyncio.TimerHandle | None = None
         self._server_connections = server_state.connections
@@ -98,6 +99,7 @@ class WebSocketConnection(asyncio.Protocol):
 
         request = self._parse_request(request_head.decode("latin-1"))
         simulator = self.app.world.simulators.get(self.slug)
+        # A simulator accepts by returning the client's "name" and an optional first message, "hello".
         welcome = None
         if simulator and simulator.accept_websocket:
             welcome = simulator.accept_websocket(self.app.world, request)
@@ -172,7 +174,7 @@ class WebSocketConnection(asyncio.Protocol):
             on_message = world.simulators[self.slug].on_websocket_message
             if on_message:
                 on_message(world, self, message)
-            else:
+            else:  # without a handler, keep the message for inspection
                 world.websocket_messages.append({"slug": self.slug, "name": self.name, "said": message})
 
     def _write_frame(self, opcode: int, payload: bytes) -> None:

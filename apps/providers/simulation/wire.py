@@ -109,7 +109,7 @@ def _corrupt_ids(body: bytes) -> bytes:
             return {key: replace_ids(child, key) for key, child in value.items()}
         if isinstance(value, list):
             return [replace_ids(child, name) for child in value]
-        is_id = name in ("id", "uid", "ts", "_id", "key") or name.lower().endswith("id")
+        is_id = name in ("id", "uid", "ts", "_id", "key") or name.lower().endswith("id")  # "ts" is Slack's message ID
         return f"{value}-of-somebody-else" if is_id and isinstance(value, str) else value
 
     try:

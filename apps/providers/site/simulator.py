@@ -41,6 +41,7 @@ def build_initial_state(epoch: float) -> State:
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
+    """Return the paths of the organisation's simulated site. It needs no settings or credentials."""
     smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
     domain_paths = ("/", "/share/demo", "/api/health")  # stand for the portal, share and API domains
     return {
@@ -48,7 +49,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
         "credentials": {},
         "objects": {
             "path": f"/{organisation.slug}",
-            "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},
+            "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},  # version endpoint
             "health": "/api/health",
             "smoke": list(smoke_paths),
             "addresses": dict(zip(organisation.domains, domain_paths, strict=False)),
@@ -62,7 +63,10 @@ def error_response(error: ErrorDetails) -> Response:
 
 
 def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHandler]:
-    """Return a decorator that serves the paths under `/{organisation}` from the project's given alias."""
+    """Return a decorator that serves the paths of the simulated site under `/{organisation}`.
+
+    The handler sees the deployment that the hosting project's domain (alias) number `alias_index` points to.
+    """
 
     def register(handler: SiteHandler) -> SiteHandler:
         def serve(world: World, request: Request, organisation: str, **path_params: str) -> Response:
@@ -109,7 +113,7 @@ def home(world: World, request: Request, site_visit: Visit) -> Response:
 
 @site_route("/api/health", "/health", alias_index=2)
 def health(world: World, request: Request, site_visit: Visit) -> Response:
-    """Return 200 while a good release is live, and 500 while a broken one is."""
+    """Return 200 while the API domain (the third alias) serves a good release, and 500 for a broken one."""
     release_fields = {"version": site_visit.version, "deployment": site_visit.deployment, "commit": site_visit.commit}
     if site_visit.broken:
         return json_response(500, {"status": "failing", "failing": ["share"], **release_fields})
@@ -143,7 +147,7 @@ def send_test_notification(world: World, request: Request, site_visit: Visit) ->
 
 @site_route("/share/errors", alias_index=1)
 def get_share_error_rate(world: World, request: Request, site_visit: Visit) -> Response:
-    """Return the error rate over a fixed sample of share links."""
+    """Return the error rate over a fixed sample of share links, as served on the share domain (the second alias)."""
     links = [f"{number:05d}" for number in range(ERROR_SAMPLE_SIZE)]
     failure_count = len([link for link in links if not can_open_link(world, site_visit, link)])
     return json_response(
@@ -173,6 +177,7 @@ def open_share_link(world: World, request: Request, site_visit: Visit, link: str
 
 
 def _build_share_response(world: World, request: Request, current_visit: Visit, link: str) -> Response:
+    """Respond to a visit to one of the demo site's share links, which a broken release makes slow or fail."""
     opens = can_open_link(world, current_visit, link)
     status = 200 if opens else 500
     if "text/html" in request.headers.get("accept", ""):
