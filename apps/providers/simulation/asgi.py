@@ -41,11 +41,11 @@ class SimulatorApp:
         if scope["type"] != "http":
             return
         body = await wire.read_body(receive)
-        if body is None:
+        if body is None:  # the client disconnected
             return
         request = _build_request(scope, body)
         _host, port = scope.get("server") or ("", 0)
-        slug = self.ports.get(port, "")
+        slug = self.ports.get(port, "")  # some simulators have a port of their own
         if not slug:  # on the shared port, the first path segment names the simulator
             prefix, _, remainder = request.path.lstrip("/").partition("/")
             request.path = f"/{remainder}"
@@ -54,7 +54,7 @@ class SimulatorApp:
         is_head = request.method == "HEAD"
         if slug in self.world.simulators:
             await self._serve(self.world.simulators[slug], request, receive, send)
-        else:
+        else:  # any other path belongs to the control API
             await wire.send_response(send, self.control.handle(slug, request), headers_only=is_head)
 
     def handle_direct_request(self, slug: str, request: Request) -> Response:
@@ -69,6 +69,7 @@ class SimulatorApp:
         return response
 
     async def _serve(self, simulator: Simulator, request: Request, receive: wire.Receive, send: wire.Send) -> None:
+        """Serve a provider request, applying any injected fault. Writes and their responses are also journalled."""
         request.original_path = request.path
         request.path = simulator.normalise_path(request.path)
         mutates = self._is_mutating(simulator, request)
@@ -88,8 +89,10 @@ class SimulatorApp:
         receive: wire.Receive,
         send: wire.Send,
     ) -> Ending:
-        """Run the request and send its response, injecting the fault before, instead of or after the handler."""
+        """Run the request, send its response and return how it ended. A fault can strike at any of three stages."""
         kind = fault.kind if fault else ""
+
+        # Faults before the handler runs.
         if fault and kind == "hang_before":
             await wire.hang(receive, fault.seconds)
         if fault and kind == "delay":
@@ -98,6 +101,7 @@ class SimulatorApp:
             wire.reset_connection(send)
             return Ending(None, kind)
 
+        # Faults that replace the handler, so the request has no effect.
         if fault and kind in ("status", "redirect"):
             response = self._build_fault_response(simulator, request, fault)
         else:
@@ -105,6 +109,7 @@ class SimulatorApp:
             latency_ms = self.world.settings(simulator.slug)["latency_ms"] + response.delay_ms
             await asyncio.sleep(latency_ms / 1000)
 
+        # Faults after the request has taken effect.
         if fault and kind in AFTER_EFFECT_KINDS:
             return await self._fail_after_effect(simulator, request, fault, receive, send)
         if fault and kind in CORRUPT_RESPONSE_KINDS:
@@ -135,7 +140,10 @@ class SimulatorApp:
         return simulator.finalize_response(self.world, request, simulator.error_response(error))
 
     def _execute_and_commit(self, simulator: Simulator, request: Request, journal_id: int | None) -> Response:
-        """Run the handler and commit its effects before returning the response. Reads may get stale state."""
+        """Run the handler, and save its changes before returning the response.
+
+        An injected fault can simulate replication lag, by serving reads from the state before an earlier write.
+        """
         slug = simulator.slug
         is_write = journal_id is not None  # only writes are journalled
         requires_attempt_id = is_write and self.world.settings(slug)["require_attempt_id"]

@@ -57,7 +57,7 @@ def json_error(status: int, code: str, message: str) -> Response:
 
 
 def render_error(details: ErrorDetails) -> Response:
-    """Render an error in the JSON protocol, where throttling and authentication errors have the status 400."""
+    """Render an error in AWS's JSON protocol, which reports throttling and authentication errors with status 400."""
     if details.status in CODE_BY_STATUS:
         response = json_error(400, CODE_BY_STATUS[details.status], details.message)
     else:
@@ -116,7 +116,7 @@ def serve_sts(world: World, request: Request) -> Response:
 
 
 def _find_signature_error(request: Request, service: str) -> SignatureProblem | None:
-    """Verify the signature. Like AWS, a signature mismatch quotes the canonical request."""
+    """Verify the AWS Signature Version 4, and return the problem, or None if it is valid."""
     match = AUTHORIZATION_RE.fullmatch(request.headers.get("authorization", ""))
     if not match:
         return SignatureProblem("MissingAuthenticationTokenException", "Missing Authentication Token")
@@ -136,6 +136,7 @@ def _find_signature_error(request: Request, service: str) -> SignatureProblem | 
         signing_key = hmac.digest(signing_key, scope_part.encode(), "sha256")
     signature = hmac.digest(signing_key, string_to_sign.encode(), "sha256")
     if signature.hex() != match["signature"]:
+        # Like AWS, quote the canonical request in the error.
         message = f"The signature does not match. Canonical string: {canonical_request}"
         return SignatureProblem("InvalidSignatureException", message)
     return None

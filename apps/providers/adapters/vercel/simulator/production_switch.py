@@ -15,7 +15,10 @@ MAX_DESCRIPTION_LENGTH = 250
 
 @ROUTES.add("POST", "/projects/{project}/rollback/{deployment}")
 def rollback(world: World, request: Request, project: str, deployment: str) -> Response:
-    """Accept a rollback with an empty 201. Pins the project and ends any rolling release."""
+    """Start a rollback and return an empty 201.
+
+    This ends any rolling release, and pins the project so that new deployments no longer go live automatically.
+    """
     description = request.query_param("description")
     if len(description) > MAX_DESCRIPTION_LENGTH:
         raise VercelApiError(
@@ -38,7 +41,7 @@ def rollback(world: World, request: Request, project: str, deployment: str) -> R
         "description": description,
         "createdAt": world.now_ms(),
     }
-    if world.settings("vercel")["flip_auto_assign"]:
+    if world.settings("vercel")["flip_auto_assign"]:  # whether the pin also shows in the project's API settings
         project_state["autoAssignCustomDomains"] = False
     return empty_response(201)
 
@@ -56,9 +59,10 @@ def update_rollback_description(world: World, request: Request, project: str, de
 
 @ROUTES.add("POST", "/projects/{project}/promote/{deployment}")
 def promote(world: World, request: Request, project: str, deployment: str) -> Response:
-    """Accept a promotion with 201 and clear any pin, or queue it with 202 during a rolling release.
+    """Promote a deployment to production (201), or queue the promotion if a rolling release is active (202).
 
-    If release stages are configured, the promotion starts a rolling release instead of moving the aliases.
+    With release stages configured, this starts a rolling release. Otherwise it moves the production aliases and lifts
+    the pin with which a rollback stops new deployments from going live.
     """
     project_state = require_project(world, request, project)
     target = _require_project_deployment(world, request, project_state, deployment)
@@ -127,8 +131,10 @@ def _validate_switch(world: World, project: Project, target: Deployment, kind: s
 
     if traffic.has_running_job(project, world.now_ms()):
         raise VercelApiError(409, "conflict", "Another alias request of this project is in progress.")
+    # Promoting the live deployment still does something if it lifts the pin that a rollback has set.
     changes_nothing = _serves_all_traffic(world, project, target) and not _clears_pin(project, kind)
-    if changes_nothing and settings["repeat"] == "conflict":  # otherwise it becomes a skipped job
+    rejects_no_op_switch = settings["repeat"] == "conflict"  # otherwise it is accepted, and its job is skipped
+    if changes_nothing and rejects_no_op_switch:
         raise VercelApiError(
             409, "conflict", f"Deployment {target['id']} is already the current production deployment."
         )
@@ -161,7 +167,7 @@ def _get_previous_deployment_id(world: World, project: Project) -> str | None:
 
 
 def start_alias_job(world: World, request: Request, project: Project, target: Deployment, kind: str) -> AliasJob:
-    """Start the job that moves the production aliases one at a time."""
+    """Start the job that moves the production domains to `target` one at a time. `kind` is "rollback" or "promote"."""
     settings = world.settings("vercel")
     already_live = _serves_all_traffic(world, project, target)
     job = traffic.start_job(

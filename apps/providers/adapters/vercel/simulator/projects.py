@@ -54,7 +54,7 @@ def update_project(world: World, request: Request, name: str) -> Response:
     auto_assign = payload.get("autoAssignCustomDomains")
     if isinstance(auto_assign, bool):
         project["autoAssignCustomDomains"] = auto_assign
-        project["pinned"] = not auto_assign
+        project["pinned"] = not auto_assign  # while pinned, new deployments do not go live automatically
         request.record_effect("auto_assign", project=project["id"], on=auto_assign)
     return json_response(
         200, serializers.serialize_project(world.state("vercel"), project, world.now_ms(), rollback_info=False)

@@ -60,9 +60,10 @@ def complete_release(world: World, request: Request, name: str) -> Response:
 
 
 def serialize_active_release(world: World, project: Project) -> Any:
-    """Return the active release, or None.
+    """Serialize the active rolling release (Vercel's canary rollout), or return None if there is none.
 
-    The `rolling_release` setting is False, the canary's deployment and percent, or True for a release without details.
+    The `rolling_release` setting is False for none, `{"deployment", "percent"}` for a canary, or True to simulate a
+    response that omits the details.
     """
     rollout = world.settings("vercel")["rolling_release"]
     if not rollout:
@@ -124,7 +125,7 @@ def _summarize_deployment(deployments: dict[str, Deployment], deployment_id: str
 
 
 def _require_release(world: World, body: dict[str, object], allowed_fields: set[str]) -> dict[str, Any]:
-    """Return the active release, whose canary the request body must name."""
+    """Return the active rolling release. Raise an API error if `body` has unknown fields or names another canary."""
     rollout = world.settings("vercel")["rolling_release"]
     if unknown_fields := set(body) - allowed_fields:
         raise VercelApiError(

@@ -44,7 +44,7 @@ def update_version(world: World, request: Request, project: str) -> Response:
     action = body.get("action")
     if action not in ("promote", "restore", "discard"):
         raise VercelApiError(400, "bad_request", "Invalid request: `action` should be promote, restore or discard.")
-    requires_draft = action in ("promote", "discard")  # only a published version can be restored
+    requires_draft = action in ("promote", "discard")  # "restore" requires the opposite: a published version
     if version["isStaging"] != requires_draft:
         raise VercelApiError(
             400, "bad_request", f"The version cannot be {action}d: it is {_describe_version_state(version)}."
@@ -115,7 +115,7 @@ def build_rule(world: World, project: Project, payload: JsonObject) -> JsonObjec
     route_type = "rewrite"
     if status:
         route_type = "redirect" if 300 <= status < 400 else "set_status"
-    rule_count = sum(len(version["rules"]) for version in project["routes"])
+    rule_count = sum(len(version["rules"]) for version in project["routes"])  # varies IDs within one millisecond
     return {
         "id": f"route_{world.now_ms()}{rule_count}",
         "name": payload["name"],
@@ -131,7 +131,7 @@ def build_rule(world: World, project: Project, payload: JsonObject) -> JsonObjec
 
 
 def stage_rules(world: World, project: Project, rules: list[JsonObject]) -> JsonObject:
-    """Store the rules in the draft, creating it if needed, and return the draft."""
+    """Store routing rules in the project's unpublished draft version, creating it if needed, and return the draft."""
     draft = _find_version(project, "isStaging")
     if draft is None:
         number = len(project["routes"]) + 1

@@ -14,24 +14,24 @@ def build_initial_state(epoch: float) -> State:
     """Create the team, project, deployments and aliases of every organisation."""
     state: State = {
         "simulation": default_settings(
-            propagation_seconds=6,
-            edge_delay_seconds=1,
+            propagation_seconds=6,  # how long a rollback or promotion takes to move all aliases
+            edge_delay_seconds=1,  # how long a moved alias still serves its previous deployment
             plan="pro",
-            repeat="conflict",
-            job_ends=True,
+            repeat="conflict",  # switching to the live deployment returns 409; any other value skips the job
+            job_ends=True,  # False makes a rollback or promotion hang
             failing_aliases=[],
-            flip_auto_assign=False,
+            flip_auto_assign=False,  # whether a rollback turns off `autoAssignCustomDomains`
             rolling_release=False,
             release_stages=[],
-            rights="full",
-            token_days=90,
+            rights="full",  # the token's access level
+            token_days=90,  # until the token expires
             build_seconds=5,
-            redeploy_env="current",
-            env_page=100,
-            deployments_page=100,
-            sensitive_in_pull="empty",
-            sensitive_policy="off",
-            tells_deployment_env=True,
+            redeploy_env="current",  # a redeployment gets the "current" or the "original" variables
+            env_page=100,  # page size
+            deployments_page=100,  # page size
+            sensitive_in_pull="empty",  # pulled sensitive variables are "empty" or "absent"
+            sensitive_policy="off",  # "on" allows only sensitive variables
+            tells_deployment_env=True,  # whether a deployment's variables can be read
         ),
         "teams": {},
         "tokens": {},
@@ -51,8 +51,9 @@ def get_access_token(organisation: Organisation) -> str:
 
 
 def build_deployment(project: Project, release: Release, live_ms: int, *, ready_state: str = "READY") -> Deployment:
-    """Build an internal deployment record. The serializers convert it to the API format."""
+    """Build the stored record of a seeded release, whose build finished at `live_ms` (epoch milliseconds)."""
     is_production = release.state != "PREVIEW"
+    # Vercel's substate is PROMOTED for a production build that has gone live, and STAGED for one that has not.
     substate = release.state if release.state in ("PROMOTED", "STAGED") else None
     label = release.deployment.removeprefix("dpl_").lower()
     return {
@@ -105,7 +106,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         project["aliases"][domain] = {
             "uid": f"als_{organisation.id_fragment.lower()}{number}",
             "deployment": live_deployment_id,
-            "before": None,
+            "before": None,  # the deployment that the alias pointed to previously
             "moved_at": promoted_ms,
         }
 
@@ -119,8 +120,8 @@ def _build_project(organisation: Organisation, epoch: float) -> Project:
         "createdAt": created_ms,
         "aliases": {},
         "others": {},  # non-production aliases
-        "job": None,
-        "pinned": False,
+        "job": None,  # the latest rollback or promotion
+        "pinned": False,  # set by a rollback, to stop new deployments from going live
         "rollbackDescription": None,
         "autoAssignCustomDomains": True,
         "paused": False,

@@ -10,7 +10,7 @@ MINUTE_MS = 60_000
 def build_project_variables(organisation: Organisation, created_ms: int, epoch: float) -> list[dict[str, object]]:
     """Return plain variables, an encrypted one changed by the latest release, and a sensitive one."""
     changed_ms = created_ms
-    if organisation is MOTION_MAVERICKS:  # its latest release rotated the signing key
+    if organisation is MOTION_MAVERICKS:  # in this demo organisation, the latest release rotated the signing key
         changed_ms = int(epoch * 1000) - 20 * MINUTE_MS
     rows = (
         ("SHARE_SIGNING_KEY_ID", "2", "encrypted", ["production"], changed_ms),
@@ -34,7 +34,11 @@ def build_project_variables(organisation: Organisation, created_ms: int, epoch: 
 
 
 def build_deployment_variables(project: Project, release: Release) -> dict[str, str]:
-    """Return a release's variables: the current ones, but with the old signing key before its rotation."""
+    """Return the environment variables that a seeded release was built with.
+
+    They are the project's current ones, with one exception: in the Motion Mavericks demo organisation, the latest
+    release rotated a signing key, so its other production releases have the old key ID.
+    """
     target = "production" if release.state != "PREVIEW" else "preview"
     env = {variable["key"]: variable["value"] for variable in project["env"] if target in variable["target"]}
     predates_rotation = project["id"] == MOTION_MAVERICKS.project and release.deployment != KEY_ROTATION_DEPLOYMENT

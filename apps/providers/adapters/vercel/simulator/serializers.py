@@ -54,7 +54,8 @@ def serialize_deployment(state: State, deployment: Deployment) -> dict[str, obje
     """Serialize a deployment for the detail endpoint, with its ID as `id`, its owner and its project."""
     team = state["teams"][deployment["team"]]
     summary = serialize_deployment_summary(state, deployment)
-    for name in ("uid", "isRollbackCandidate", "created", "state"):
+    list_only_fields = ("uid", "isRollbackCandidate", "created", "state")
+    for name in list_only_fields:
         del summary[name]
     if not deployment["substate"]:
         del summary["readySubstate"]
@@ -106,7 +107,7 @@ def list_deployment_aliases(project: Project, deployment_id: str) -> list[str]:
 
 
 def serialize_project(state: State, project: Project, now_ms: int, *, rollback_info: bool) -> dict[str, object]:
-    """Serialize a project. The latest alias job is included only with `rollback_info`."""
+    """Serialize a project. With `rollback_info`, include the status of its latest rollback or promotion."""
     live_id = traffic.get_current_deployment_id(project)
     live_deployment = None
     if live_id:
@@ -192,7 +193,7 @@ def _serialize_project_alias(state: State, alias: str, entry: Alias) -> dict[str
         "redirect": None,
         "redirectStatusCode": None,
         "gitBranch": None,
-        "configuredBy": "A",
+        "configuredBy": "A",  # a DNS A record
     }
 
 

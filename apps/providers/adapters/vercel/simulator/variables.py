@@ -63,6 +63,7 @@ def pull_env(world: World, request: Request, name: str, target: str = "developme
         env = get_current_values(project_state, target)
         deleted_sensitive_keys = []
 
+    # Sensitive values are never revealed. A setting chooses between omitting and blanking them.
     for key in [*_list_sensitive_keys(project_state), *deleted_sensitive_keys]:
         if key not in env:
             continue
@@ -109,7 +110,7 @@ def create_variables(world: World, request: Request, project: str) -> Response:
 
 @ROUTES.add("PATCH", "/projects/{project}/env/{name}")
 def update_variable(world: World, request: Request, project: str, name: str) -> Response:
-    """Update any fields of a variable."""
+    """Update the variable whose ID is `name`. Unlike the other responses, this one has no `securityIssues`."""
     project_state = require_project(world, request, project)
     variable = _require_variable(project_state, name)
     request.record_effect("set_env", project=project_state["id"], key=variable["key"])
