@@ -41,7 +41,7 @@ class SimulatorApp:
         if scope["type"] != "http":
             return
         body = await wire.read_body(receive)
-        if body is None:  # the client disconnected
+        if body is None:  # the client disconnected, or the body is too large
             return
         request = _build_request(scope, body)
         _host, port = scope.get("server") or ("", 0)
