@@ -218,7 +218,8 @@ class LeasedRun:
     def _recover_failed_writes(self, error: DatabaseError) -> NoReturn:
         """Handle failed deferred writes, then raise `StaleStateError` after a write conflict, or else `error`.
 
-        After a conflict, each write is retried under the row lock. After any other error, its `on_lost` is called.
+        A write that has an `on_lost` callback is retried under the row lock after a conflict. After any other error,
+        the callback is called.
         """
         self._invalidate_cache()
         failed_writes = self._failed_writes

@@ -110,7 +110,7 @@ def validate_toggles(steps: Sequence[StepSpec]) -> None:
     for step in steps:
         label = f"Step {step['position']}"
         turns_on = step.get("turns_on")
-        turned_off_later = [other.get("turns_off") for other in steps if other["position"] > step["position"]]
+        turned_off_later = (other.get("turns_off") for other in steps if other["position"] > step["position"])
         if turns_on and turns_on not in turned_off_later:
             raise InvalidInputError(
                 f"{label} enables “{turns_on}”, but no later step disables it. Add a cleanup step to the playbook.",
