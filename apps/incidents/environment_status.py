@@ -49,7 +49,7 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     With one environment, it is recovering while the incident is being monitored. With several, the incident's state
     cannot tell them apart, so each is recovering once it was rolled back successfully. That costs one query.
     """
-    spanning_incidents = [incident for incident in incidents if scope.spans_environments(incident)]
+    spanning_incidents = {incident for incident in incidents if scope.spans_environments(incident)}
     rolled_back_ids = _get_rolled_back_environment_ids(spanning_incidents)
 
     statuses: dict[UUID, list[EnvironmentStatus]] = {}
