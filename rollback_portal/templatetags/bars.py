@@ -134,7 +134,7 @@ class _Lateness(NamedTuple):
 
 def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> _Lateness | None:
     """Return a warning if recovery is later than the RTO (`end`) or the target."""
-    # The tones are CSS colour names: "broken" for an error and "person" for a warning.
+    # The tone selects a colour in the stylesheet: "broken" for an error and "person" for a warning.
     if healthy_at > end:
         overrun = formatting.duration(healthy_at - end)
         return _Lateness(tone="broken", message=f"Recovery time is about {overrun} over the RTO.")

@@ -130,7 +130,7 @@ class Startup:
         self._supervisor.start(children.build_simulators(self._data_dir, port, self._env))
 
     def _wait_for_simulators(self) -> None:
-        """Wait until the simulators have printed their URLs, then allow outbound requests to exactly those hosts."""
+        """Wait until the simulators have printed their URLs, then add their hosts to OUTBOUND_ALLOW."""
         urls_file = self._data_dir.run / "simulators.txt"
         with timed_step("Starting the simulated providers"):
             self._supervisor.wait_for(
