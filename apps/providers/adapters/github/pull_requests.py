@@ -257,7 +257,7 @@ def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext 
         has_marker = attempt is not None and attempt.marker in description
         is_revert = has_marker or reference_re.search(description)
         is_open_or_merged = dig(pull, "state") == "open" or dig(pull, "merged_at")
-        if is_revert and is_open_or_merged:
+        if is_revert and is_open_or_merged and not _is_from_fork(pull):
             return pull
     return None
 
@@ -268,7 +268,12 @@ def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") 
     query = {"state": state, "head": f"{owner}:{branch}", "sort": "created", "direction": "desc"}
     pulls = paginate(access, "/pulls", query, subject="The pull request list")
     # Filter again, because GitHub ignores a `head` it cannot parse and lists everything.
-    return next((pull for pull in pulls if dig(pull, "head", "ref") == branch), None)
+    return next((pull for pull in pulls if dig(pull, "head", "ref") == branch and not _is_from_fork(pull)), None)
+
+
+def _is_from_fork(pull: object) -> bool:
+    """Return True for a fork's pull request. Anyone can open one, so its text and branch name are untrusted."""
+    return bool(dig(pull, "head", "repo", "id") != dig(pull, "base", "repo", "id"))
 
 
 def _get_pull(access: ConnectionConfig, number: int) -> object:

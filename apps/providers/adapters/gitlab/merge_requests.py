@@ -9,6 +9,7 @@ Sources: GitLab's OpenAPI document (merge_requests, commits/{sha}/revert), gitla
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -49,10 +50,10 @@ def get_merge_request(access: ConnectionConfig, number: int) -> object:
 def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened") -> object:
     """Return the latest merge request with this source branch, or None. Raises ProviderError."""
     query = {"source_branch": branch, "state": state, "order_by": "created_at", "sort": "desc"}
-    merge_requests = paginate(access, "/merge_requests", query, "The merge request list")
-    return next(
-        (merge_request for merge_request in merge_requests if dig(merge_request, "source_branch") == branch), None
-    )
+    for merge_request in _iter_own_merge_requests(access, query):
+        if dig(merge_request, "source_branch") == branch:
+            return merge_request
+    return None
 
 
 def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> object:
@@ -62,13 +63,20 @@ def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext |
     """
     reference_pattern = re.compile(rf"\breverts?\s+(?:merge request\s+)?(?:[\w./-]+)?!{number}\b", re.IGNORECASE)
     query = {"state": "all", "order_by": "created_at", "sort": "desc"}
-    for merge_request in paginate(access, "/merge_requests", query, "The merge request list"):
+    for merge_request in _iter_own_merge_requests(access, query):
         description = str(dig(merge_request, "description") or "")
         has_marker = attempt is not None and attempt.marker in description
         is_open_or_merged = dig(merge_request, "state") in ("opened", "locked", "merged")
         if (has_marker or reference_pattern.search(description)) and is_open_or_merged:
             return merge_request
     return None
+
+
+def _iter_own_merge_requests(access: ConnectionConfig, query: Mapping[str, str]) -> Iterator[object]:
+    """Yield the matching merge requests except those from forks, which anyone can open with any text or branch."""
+    for merge_request in paginate(access, "/merge_requests", query, "The merge request list"):
+        if dig(merge_request, "source_project_id") == dig(merge_request, "target_project_id"):
+            yield merge_request
 
 
 def get_merged_sha(access: ConnectionConfig, merge_request: object) -> str:

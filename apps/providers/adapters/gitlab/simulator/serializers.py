@@ -99,6 +99,8 @@ def serialize_merge_request(
         "created_at": format_timestamp(merge_request["created"]),
         "updated_at": format_timestamp(merge_request["merged"] or merge_request["created"]),
         "merged_at": format_timestamp(merge_request["merged"]),
+        "source_project_id": project["id"],
+        "target_project_id": project["id"],
         "source_branch": merge_request["source"],
         "target_branch": merge_request["target"],
         "author": {**USER, "name": merge_request.get("author", USER["name"])},
