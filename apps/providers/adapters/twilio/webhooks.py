@@ -39,10 +39,10 @@ class TwilioHook(WebhookScheme):
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Verify Twilio's signature over the URL and the sorted form fields. The URL may include the default port."""
         fields = _parse_form(body)
-        signed_fields = ""
+        pairs = []
         for name in sorted(fields):
-            for value in sorted(set(fields[name])):
-                signed_fields += name + value
+            pairs += [name + value for value in sorted(set(fields[name]))]
+        signed_fields = "".join(pairs)
         expected_signatures = [
             _compute_signature(secret, url + signed_fields) for url in (self.url, _add_default_port(self.url))
         ]
