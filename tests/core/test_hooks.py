@@ -62,6 +62,6 @@ def test_implementation_cannot_be_replaced() -> None:
 
 def test_stream_rejects_credential_without_validator() -> None:
     response = HttpResponse()
-    response.admission = stream.StreamCredential()
+    response.stream_credential = stream.StreamCredential()
     with pytest.raises(ImproperlyConfigured):
         stream.bind_credential(response, "unknown", "key")
