@@ -23,7 +23,7 @@ Subject = TypeVar("Subject", Rollback, RollbackGroup)
 
 
 def submit_ballot(subject: Rollback | RollbackGroup, ballot: Ballot, *, by: Person) -> None:
-    """Approve or reject a run or a group. A vote on a run in a group applies to the group, and must carry its hash."""
+    """Approve or reject a run or group. A vote on a group's run counts for the group, and needs the group's hash."""
     if isinstance(subject, RollbackGroup):
         groups.vote_on_group(subject, ballot, by=by)
     elif subject.group:

@@ -38,6 +38,12 @@ def post_missing_resolutions() -> int:
     return sum(process_each(get_unannounced_resolutions(), post_resolution))
 
 
+def _get_recently_resolved() -> QuerySet[Incident]:
+    # `resolved_at` is when the impact ended and can be backdated. `marked_resolved_at` is when someone resolved it.
+    is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
+    return Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
+
+
 def get_unannounced_resolutions() -> QuerySet[Incident]:
     """Return the recently resolved incidents that were announced externally but have no resolution update."""
     external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
@@ -46,14 +52,11 @@ def get_unannounced_resolutions() -> QuerySet[Incident]:
     has_duplicates = Exists(
         Incident.objects.filter(merged_into=OuterRef("pk"), merged_at__lt=OuterRef("marked_resolved_at"))
     )
-    has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
-    may_be_announced = Exists(external_updates) | has_status_entry | has_duplicates
+    status_page_posts = playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk"))
+    may_be_announced = Exists(external_updates) | Exists(status_page_posts) | has_duplicates
 
-    # `resolved_at` is when the impact ended and can be backdated. `marked_resolved_at` is when someone resolved it.
-    is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
-    resolved = Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
     pending_resolutions = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
-    candidates = resolved.filter(may_be_announced, ~Exists(pending_resolutions))
+    candidates = _get_recently_resolved().filter(may_be_announced, ~Exists(pending_resolutions))
 
     # "public" sorts before "stakeholder", so this is the latest phase announced to the widest audience.
     last_phase = Subquery(external_updates.order_by("audience", "-created_at").values("phase")[:1])
@@ -81,12 +84,14 @@ def post_resolution(incident: Incident) -> int:
 
     fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(incident)}
     actor = _get_resolver(incident)
-    policy_decision = approval.get_required_approval(incident, audience)
+    required_approval = approval.get_required_approval(incident, audience)
     _create_follow_up_checklist(incident)
-    if not policy_decision:
+    if not required_approval:
         publish_update(incident, fields, by=actor, next_update_minutes=None)
     elif isinstance(actor, Person):
-        approval.request_approval(incident, fields, by=actor, next_update_minutes=None, policy_decision=policy_decision)
+        approval.request_approval(
+            incident, fields, by=actor, next_update_minutes=None, policy_decision=required_approval
+        )
     else:
         return 0  # only a person can request approval
     return 1

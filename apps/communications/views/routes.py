@@ -17,7 +17,7 @@ from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import Route, Update
 from apps.communications.notifications import routes as notification_routes
-from apps.communications.notifications.channels import get_channel_inventory
+from apps.communications.notifications.channels import Channel, get_channel_inventory
 from apps.communications.outbox import outbox
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
@@ -61,8 +61,7 @@ def route_list(request: Request) -> HttpResponse:
         "channels": search_list(
             request,
             get_channel_inventory(request.person),
-            # Search by the destination's name, its connection (`by`) and what is sent there (`carries`).
-            get_text=lambda channel: " ".join((channel.name, channel.by, *channel.carries)),
+            get_text=_get_channel_search_text,
             singular="channel",
             plural="channels",
             page_param="channels_page",
@@ -77,6 +76,12 @@ def route_list(request: Request) -> HttpResponse:
         ),
     }
     return render(request, "communications/routes.html", context, status=422 if form.errors else 200)
+
+
+def _get_channel_search_text(channel: Channel) -> str:
+    connection_name = channel.by
+    purposes = channel.carries
+    return " ".join((channel.name, connection_name, *purposes))
 
 
 def _list_chats_with_groups(request: Request) -> list[Connection]:
@@ -118,20 +123,22 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     """Show an incident's notifications, and the notification rules (routes) that were not sent its latest update."""
     incident = get_internal_incident(request, pk)
     # Subscriber emails are shown as totals rather than listed individually.
-    listed = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)
-    notifications = listed.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
+    notifications = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)
+    newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
+        "-created_at"
+    )
     notice_rows = [
         {
             "notification": notification,
             "by": accounts.get_transport_label(notification),
             "to": accounts.get_recipient_label(notification),
         }
-        for notification in notifications[:MAX_LISTED_NOTIFICATIONS]
+        for notification in newest_first[:MAX_LISTED_NOTIFICATIONS]
     ]
     latest_update = incident.updates.order_by("-created_at").first()
     unnotified_routes = []
     if latest_update:
-        notified_ids = set(listed.filter(update=latest_update).values_list("route_id", flat=True))
+        notified_ids = set(notifications.filter(update=latest_update).values_list("route_id", flat=True))
         eligible_routes = notification_routes.list_eligible_routes(incident, latest_update.audience)
         unnotified_routes = [route for route in eligible_routes if route.pk not in notified_ids]
     context = {

@@ -35,7 +35,7 @@ MAX_CLOCK_SKEW = timedelta(seconds=5)
 def sample_public_url(
     environment: Environment, deployment: Deployment, window: Window, now: datetime
 ) -> VerificationSample:
-    """Probe the public URL repeatedly and combine the results into one sample. Runs no query.
+    """Probe the public URL in rounds and combine the results into one sample. Does not query the database.
 
     Each round requests the same URLs as the regular synthetic check, so that their latencies are comparable.
     """
@@ -44,20 +44,21 @@ def sample_public_url(
     sample = VerificationSample(measured_at=now)
     latencies = []
     while sample.requests < window.requests_per_sample and time.monotonic() < deadline:
-        results = http.probe_urls(urls)
-        final_results = _follow_redirects(results)
-        unusable = _find_unusable_round(environment, deployment, results, now)
-        if unusable is None and not final_results:  # every response was a redirect that led to no usable page
-            unusable = _build_unusable_sample(SampleProblem.NO_DATA, f"{results[0].summary}. {REDIRECT_ADVICE}", now)
-        if unusable:
-            has_usable_rounds = sample.requests > 0
-            # After a switch to another version, earlier errors may be that version's too.
-            if unusable.problem == SampleProblem.OTHER_VERSION or not has_usable_rounds:
-                return unusable
-            break  # keep the earlier rounds
+        probes = http.probe_urls(urls)
+        probes_after_redirects = _follow_redirects(probes)
+        error_sample = _find_unusable_round(environment, deployment, probes, now)
+        if error_sample is None and not probes_after_redirects:  # every probe was redirected to no usable page
+            error_sample = _build_unusable_sample(SampleProblem.NO_DATA, f"{probes[0].summary}. {REDIRECT_ADVICE}", now)
+        if error_sample:
+            if error_sample.problem == SampleProblem.OTHER_VERSION:
+                return error_sample  # the earlier rounds may have measured that other version too
+            if sample.requests > 0:
+                break  # report the earlier, usable rounds
+            return error_sample
 
-        _add_round(sample, final_results)
-        durations_ms = [1000 * result.response.seconds for result in results if result.response]
+        _add_round(sample, probes_after_redirects)
+        # A round's latency is that of its slowest URL, before any redirect.
+        durations_ms = [1000 * probe.response.seconds for probe in probes if probe.response]
         if durations_ms:
             latencies.append(max(durations_ms))
     sample.latency_ms = median(latencies) if latencies else None
@@ -67,16 +68,17 @@ def sample_public_url(
 def _follow_redirects(results: list[http.ProbeResult]) -> list[http.ProbeResult]:
     """Replace each redirect with the page that it leads to on the same origin, or drop it.
 
-    A proxy can redirect without reaching the release, so a redirect says nothing about its health. A 4xx response
-    after a redirect is dropped too: the baseline was measured without following redirects, so it may not be new.
+    A proxy can redirect without reaching the release, so a redirect says nothing about its health. A redirect to a 4xx
+    page is dropped too: earlier measurements did not follow redirects, so that error may predate the release.
     """
     final_results = [result for result in results if not _is_redirect(result)]
+    current_hop = results
     for _ in range(MAX_REDIRECTS):
-        locations = [location for result in results if (location := _get_same_origin_location(result))]
+        locations = [location for result in current_hop if (location := _get_same_origin_location(result))]
         if not locations:
             break
-        results = http.probe_urls(locations)
-        final_results += [result for result in results if _is_success_or_server_failure(result)]
+        current_hop = http.probe_urls(locations)
+        final_results += [result for result in current_hop if _is_success_or_server_failure(result)]
     return final_results
 
 
@@ -209,12 +211,12 @@ def _build_metric_sample(results: dict[str, CheckResult], window: Window, now: d
     usable = {name: result for name, result in results.items() if _is_within_window(result, window, now)}
     error_rate = usable.get(ERROR_RATE_CHECK)
     latency = usable.get(LATENCY_CHECK)
-    events = usable.get(ERROR_EVENTS_CHECK)
+    error_events = usable.get(ERROR_EVENTS_CHECK)
 
-    errors = [result.message for result in results.values() if result.has_error]
-    has_error_metric = error_rate is not None or events is not None
-    if errors and not has_error_metric:
-        return _build_unusable_sample(SampleProblem.SOURCE_ERROR, errors[0], now)
+    # A failed query is tolerated as long as another one measured the release's errors.
+    query_failures = [result.message for result in results.values() if result.has_error]
+    if query_failures and error_rate is None and error_events is None:
+        return _build_unusable_sample(SampleProblem.SOURCE_ERROR, query_failures[0], now)
     if not usable:
         messages = [result.message for result in results.values() if result.value is None]
         detail = messages[0] if messages else "The latest data includes the time before the window."
@@ -226,13 +228,14 @@ def _build_metric_sample(results: dict[str, CheckResult], window: Window, now: d
         sample.requests = max(error_rate.samples, 0)
         failed_fraction = min(max(error_rate.value / 100, 0.0), 1.0)
         sample.failures = round(failed_fraction * sample.requests)
-    if events and events.value is not None:
-        sample.error_events_per_minute = 60 * events.value / _get_span(events, window).total_seconds()
+    if error_events and error_events.value is not None:
+        measured_seconds = _get_span(error_events, window).total_seconds()
+        sample.error_events_per_minute = 60 * error_events.value / measured_seconds
     return sample
 
 
 def _is_within_window(result: CheckResult, window: Window, now: datetime) -> bool:
-    """Return True if the result has a value that covers no time before the window.
+    """Return True if the result has a value that was measured entirely after the window started.
 
     Providers lag and widen short periods, so an early value can include the previous release.
     """

@@ -62,10 +62,10 @@ def _has_reached_target(rollback: Rollback) -> bool:
     if rollback.target_id == rollback.previous_id:  # the run was never meant to change the release
         return False
     environment = rollback.environment
-    # `rollback_source` is normally the live release, but can be an unfinished rollout that still has to be undone.
-    release_to_replace = (
-        environment.rollback_source(rollback.target) if rollback.kind == "rollback" else environment.live
-    )
+    if rollback.kind != "rollback":  # a roll-forward
+        return environment.live == rollback.target
+    # Even if the target is live, an unfinished rollout of another release may still have to be undone.
+    release_to_replace = environment.rollback_source(rollback.target)
     return release_to_replace == rollback.target
 
 

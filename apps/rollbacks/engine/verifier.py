@@ -25,7 +25,7 @@ from apps.rollbacks.verification import error_baseline, hold_time, measured_wind
 from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
-from rollback_portal.sdk.contract import Verification, VerificationStatus
+from rollback_portal.sdk.contract import ErrorCause, Verification, VerificationStatus
 from rollback_portal.sdk.durations import format_duration
 
 POLL_SECONDS = 1.5
@@ -43,18 +43,20 @@ PROVIDER_CHECK_SECONDS = 120  # one metric may take several provider requests
 
 
 def verify(leased_run: LeasedRun, position: int) -> float:
-    """Verify once: the step succeeds, fails, waits or is escalated. Return the seconds until the next poll."""
+    """Poll the step at `position` once and record the result. Return the seconds until the next poll."""
     planned_step = leased_run.planned_steps[position]
     step = leased_run.steps[position]
     if step.kind == "action" and step.state == StepState.RUNNING:
         _mark_verifying(leased_run, position)
-    journal = Journal()
+    journal = Journal()  # collects the requests for the run's log
     if step.kind == "check":
         verification = _run_check_step(leased_run, planned_step, journal)
     else:
         verification = _verify_action(leased_run, planned_step, journal)
+
     if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
-        # Recording the live release needs queries, so use a locked transaction instead of the write-only batch below.
+        # The target release now serves traffic. Recording that needs reads, which `write` below cannot
+        # batch, so use `fenced`: a transaction that locks the run's row.
         with leased_run.fenced() as run:
             served_release.record_target_live(run)
             return _record_verification(leased_run, run, position, verification, journal)
@@ -68,7 +70,8 @@ def _record_verification(
 ) -> float:
     """Record the verification and any resulting transition. Return the seconds until the next poll, 0 for none."""
     step = leased_run.steps[position]
-    has_progress = _apply_readings(step, verification, leased_run.planned_steps[position])
+    planned_step = leased_run.planned_steps[position]
+    has_progress = _apply_readings(step, verification, planned_step)
     leased_run.write_log_lines(journal, position)
 
     # An error such as rejected credentials needs an operator, so further polling is pointless.
@@ -76,10 +79,11 @@ def _record_verification(
     if cause and causes.is_fixable(cause) and verification.status is VerificationStatus.NOT_YET:
         _handle_denial(run, step, cause)
         return 0.0
-    hold_seconds = leased_run.planned_steps[position].spec.get("holds_seconds")
+
+    hold_seconds = planned_step.spec.get("holds_seconds")
     if hold_seconds:  # the check must pass continuously for this long
         poll_seconds = _update_hold_progress(leased_run, run, step, verification, hold_seconds)
-        if poll_seconds is not None:
+        if poll_seconds is not None:  # it has not passed for long enough
             return poll_seconds
 
     if verification.status is VerificationStatus.SATISFIED:
@@ -88,9 +92,7 @@ def _record_verification(
         begin_next_step(leased_run)
         failpoint("verified")  # crash injection for tests
         return 0.0
-    # A violation is final for an action, and for a row count because lost rows do not come back. Other checks are
-    # polled until they time out.
-    if verification.status is VerificationStatus.VIOLATED and (step.kind == "action" or verification.counts):
+    if _is_final_violation(step, verification):
         _mark_failed(run, step, verification.message)
         return 0.0
 
@@ -102,6 +104,14 @@ def _record_verification(
     if has_progress:
         record_run_event(events.STEP_OBSERVED, run, by=SYSTEM, position=position, message=verification.message)
     return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
+
+
+def _is_final_violation(step: Step, verification: Verification) -> bool:
+    """Return True if an action or a row count check failed. Other failing checks are polled until they time out."""
+    if verification.status is not VerificationStatus.VIOLATED:
+        return False
+    is_row_count_check = bool(verification.counts)  # lost rows do not come back
+    return step.kind == "action" or is_row_count_check
 
 
 def _get_poll_interval(leased_run: LeasedRun, position: int) -> float:
@@ -120,8 +130,8 @@ def _update_hold_progress(
 ) -> float | None:
     """Record one poll of a check that must pass continuously for `hold_seconds`.
 
-    Return None once it has, and otherwise the seconds until the next poll. If it can no longer do so before the step's
-    timeout, fail the step and return 0.
+    Return None if it has passed for long enough, 0 if the step failed because too little time is left, and otherwise
+    the seconds until the next poll.
     """
     previous = hold_time.parse_progress(step.hold_progress)
     progress = hold_time.apply_poll(
@@ -140,17 +150,23 @@ def _update_hold_progress(
         )
         return 0.0
 
+    _record_hold_change(run, step, previous, progress, verification.message)
+    is_passing = progress.passing_since is not None
+    return progress.next_poll_seconds if is_passing else _get_poll_interval(leased_run, step.position)
+
+
+def _record_hold_change(
+    run: Rollback, step: Step, previous: hold_time.HoldProgress | None, progress: hold_time.HoldProgress, message: str
+) -> None:
+    """Record an event if a check that must pass continuously has just started or stopped passing."""
     was_passing = previous is not None and previous.passing_since is not None
     is_passing = progress.passing_since is not None
     if is_passing and not was_passing:
-        _record_step_event(
-            events.HOLD_STARTED, run, step, needed=format_duration(progress.required), message=verification.message
-        )
+        _record_step_event(events.HOLD_STARTED, run, step, needed=format_duration(progress.required), message=message)
     if previous and was_passing and not is_passing:
         _record_step_event(
-            events.HOLD_INTERRUPTED, run, step, held=format_duration(previous.passed_for), message=verification.message
+            events.HOLD_INTERRUPTED, run, step, held=format_duration(previous.passed_for), message=message
         )
-    return progress.next_poll_seconds if is_passing else _get_poll_interval(leased_run, step.position)
 
 
 def fail_step(leased_run: LeasedRun, position: int, message: str, cause: Cause | None = None) -> None:
@@ -167,7 +183,7 @@ def _mark_verifying(leased_run: LeasedRun, position: int) -> None:
 
 
 def _verify_action(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
-    """Verify each part with the provider and, if the action switches traffic, at the public URL."""
+    """Verify each item that the action changed (`parts`) and, if it switches traffic, the public URL."""
     if not planned_step.parts and planned_step.spec["role"] == "flags":
         return Verification(VerificationStatus.SATISFIED, "No feature flags were reported, so none were changed.")
     verifications = [_verify_part(leased_run, planned_step, part, journal) for part in planned_step.parts]
@@ -189,6 +205,7 @@ def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Jo
 def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal) -> Verification:
     """Ask the provider whether one part of the step, such as one feature flag, has taken effect."""
     attempts = leased_run.get_attempts(planned_step.position, "apply", part)
+    # Verification has no attempt of its own. It uses a placeholder ID and the attempts that applied the change.
     attempt_context = build_attempt_context(
         leased_run.rollback, planned_step, part, kind="apply", attempt_id="verification", earlier_attempts=attempts
     )
@@ -204,35 +221,45 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
         return Verification(VerificationStatus.SATISFIED, "No changes were needed.")
     worst_first = [VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
     worst = min(verifications, key=lambda verification: worst_first.index(verification.status))
+    messages = [verification.message for verification in verifications if verification.status is worst.status]
+    unique_messages = dict.fromkeys(messages)
+
     readings: list[tuple[str, str]] = []
     for verification in verifications:
-        readings += verification.readings or [(MARK_BY_STATUS[verification.status], verification.message)]
-    messages = dict.fromkeys(
-        verification.message for verification in verifications if verification.status is worst.status
-    )
-    # Prefer a cause that an operator can fix (True sorts above False).
+        default_reading = (MARK_BY_STATUS[verification.status], verification.message)
+        readings += verification.readings or [default_reading]
+    return Verification(worst.status, " ".join(unique_messages), tuple(readings), cause=_select_cause(verifications))
+
+
+def _select_cause(verifications: Sequence[Verification]) -> ErrorCause | None:
+    """Return the first error cause, preferring one that an operator can fix."""
     error_causes = [verification.cause for verification in verifications if verification.cause]
-    cause = max(error_causes, key=lambda error_cause: error_cause.is_fixable, default=None)
-    return Verification(worst.status, " ".join(messages), tuple(readings), cause=cause)
+    for cause in error_causes:
+        if cause.is_fixable:
+            return cause
+    return error_causes[0] if error_causes else None
 
 
 def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
     """Run a check step once, through its provider or against a URL."""
     if provider_checks.is_provider_check(planned_step):
-        access = leased_run.get_access(planned_step)
-        leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)  # keep renewing the lease for up to this long
-        with journal.capture():
-            changed_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
-            provider_result = provider_checks.run_provider_check(
-                planned_step, access, leased_run.steps[planned_step.position].baseline, changed_at
-            )
-        journal.add_line(f"{planned_step.provider.name}: {provider_result.message}")
-        return provider_checks.to_verification(provider_result)
+        return _run_provider_check_step(leased_run, planned_step, journal)
     with journal.capture():
         url_result = error_baseline.run_url_check(leased_run.rollback, planned_step.spec["check"])
     journal.add_line(url_result.message)
     status = VerificationStatus.SATISFIED if url_result.ok else VerificationStatus.VIOLATED
     return Verification(status, url_result.message, url_result.readings)
+
+
+def _run_provider_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
+    access = leased_run.get_access(planned_step)
+    leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)  # keep renewing the lease for up to this long
+    with journal.capture():
+        last_change_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
+        baseline = leased_run.steps[planned_step.position].baseline
+        result = provider_checks.run_provider_check(planned_step, access, baseline, last_change_at)
+    journal.add_line(f"{planned_step.provider.name}: {result.message}")
+    return provider_checks.to_verification(result)
 
 
 def _apply_readings(step: Step, verification: Verification, planned_step: PlannedStep) -> bool:

@@ -47,12 +47,13 @@ RESUME_APPROVAL_MESSAGE = "After a long wait, one more user must approve before 
 def build_ballot(
     rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument
 ) -> dict[str, object]:
-    """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
+    """Return the context of the viewer's vote form. `card` is the context of the page's list of approvers."""
     person = request.person
     approval_request = rollback.approval_request
     now = timezone.now()
-    permission, assignment = approvals.resolve_voter_slot(person, approval_request, now=now)
-    role_slug = assignment.role if assignment else ""  # the role in which the viewer would vote
+    permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
+    role_slug = approver_slot.role if approver_slot else ""  # the role in which the viewer would vote
+    role_names = card["names"]
     needs_no_approver = self_approval.needs_no_approvers(approval_request)
     if needs_no_approver:  # the button then starts the run instead of casting a vote
         permission = self_approval.may_start(person, approval_request, now=now)
@@ -74,7 +75,7 @@ def build_ballot(
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
         "is_requester": is_requester and run_awaits_approval,
         "needs_no_approver": needs_no_approver,
-        "role": card["names"].get(role_slug, role_slug),
+        "role": role_names.get(role_slug, role_slug),
         "vote_number": approval_count + 1,
         "required_count": required_count,
         "is_last_vote": approval_count + 1 == required_count,
@@ -84,6 +85,7 @@ def build_ballot(
         "action_label": build_run_title(rollback, plan).short,
         "has_voted": has_voted,
         "break_glass_allowed": person.organisation.break_glass_allowed,
+        # An organisation's only operator is offered the option to enable self-approval.
         "may_work_alone": is_requester and is_request_open and may_work_alone(person),
     }
 
@@ -105,7 +107,16 @@ def get_available_actions(
     if not permission:
         return {"denial_reason": permission.reason if rollback.state in ACTIVE_STATES else ""}
     if rollback.group_id:  # a member of a coordinated rollback is controlled through its group
-        return {"denial_reason": ""} if rollback.finished_at else _get_member_actions(rollback.group_id, person)
+        if rollback.finished_at:
+            return {"denial_reason": ""}  # no actions, and nothing to explain
+        return _get_member_actions(rollback.group_id, person)
+    return _get_single_run_actions(rollback, person, steps, summary)
+
+
+def _get_single_run_actions(
+    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
+) -> dict[str, object]:
+    """Return which buttons an operator gets for a run outside a group, and the notices that go with them."""
     cancel_permission = permissions.can_cancel(rollback)
     approval_expired = paused_runs.is_approval_expired(rollback)
     awaits_resume_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
@@ -150,7 +161,7 @@ def _format_uninterruptible_steps(steps: Sequence[Mapping[str, Any]]) -> str:
 def build_cancel_dialog(
     rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
 ) -> dict[str, Any]:
-    """Return the cancel dialog's context, with what would happen to each step."""
+    """Return the cancel dialog's context: its intro (`lead`), step outcomes (`points`) and dismiss label (`keep`)."""
     if rollback.group_id:
         return membership.build_cancel_dialog(coordinator.load_status(rollback.group_id))
     url = reverse("rollbacks:cancel", args=[rollback.pk])
@@ -217,12 +228,12 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
     plan = load_plan(rollback)
     steps = list(rollback.steps.prefetch_related("attempts"))
-    active_toggles = list_active_toggles(rollback, plan, steps)
+    active_toggles = list_active_toggles(rollback, plan, steps)  # such as a maintenance page that is still on
     summary = summarise_effects(steps)
-    rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
+    step_outlines = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     current_step = find_current_step(rollback, steps, active_toggles)
     has_requested_approval = any(step.agreement == StepApprovalState.ASKED for step in steps)
-    # Skip the query unless a request can be open: a step's own approval, or an operator's decision about a step.
+    # Save a query: approval requests are open only if a step asked for one or the run waits for an operator.
     may_await_approval = has_requested_approval or rollback.state == RollbackState.NEEDS_OPERATOR
     step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
     return {
@@ -231,13 +242,16 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
         "current_step": current_step,
         "step_options": _list_step_options(rollback, current_step, person),
         "pending_requests": step_requests,
-        "cancel_dialog": build_cancel_dialog(rollback, rows, summary),
-        "actions": get_available_actions(rollback, person, rows, summary),
+        "cancel_dialog": build_cancel_dialog(rollback, step_outlines, summary),
+        "actions": get_available_actions(rollback, person, step_outlines, summary),
     }
 
 
 def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, Any]:
-    """Return the shared page context plus the viewer's. `submitted` holds the form values entered so far."""
+    """Return the run page's context: the part shared by all viewers, plus this viewer's actions and vote form.
+
+    `submitted` refills the vote form. It defaults to the values saved before the viewer had to reauthenticate.
+    """
     shared_context = build_shared_context(rollback)
     submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
     cards = [shared_context["approval_card"], *shared_context["step_approval_cards"]]
@@ -252,7 +266,7 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
             rollback, request.person, shared_context["steps"], shared_context["effect_summary"]
         ),
         "submitted": {
-            "accepts": submitted.getlist("accepts") if submitted else [],
+            "accepts": submitted.getlist("accepts") if submitted else [],  # the accepted risks
             "confirm": submitted.get("confirm", "") if submitted else "",
             "note": submitted.get("note", "") if submitted else "",
         },

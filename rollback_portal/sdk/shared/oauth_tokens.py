@@ -81,10 +81,11 @@ def discard_cached_token(cache_key: str) -> None:
 
 
 def _fetch_token(request: TokenRequest) -> AccessToken:
+    """POST the form to the OAuth token endpoint. The form carries the credentials, so no auth header is sent."""
     client = ApiClient(request.server_name, request.url, auth_headers=lambda access: {})
-    # Passing the secrets as credentials has them redacted in logs and messages.
-    form_secrets = {name: request.form.get(name) for name in SECRET_FIELDS}
-    secrets = {**request.other_credentials, **form_secrets}
+    secrets = dict(request.other_credentials)
+    secrets.update({name: request.form.get(name) for name in SECRET_FIELDS})
+    # This placeholder connection only tells the client which secrets to redact and which runner to send through.
     access = ConnectionConfig(base_url="", settings={}, credentials=secrets, runner=request.runner)
 
     response = client.read(access, "", method="POST", form=request.form)  # the client's base URL is the token endpoint

@@ -78,7 +78,11 @@ def classify_status_change(response: Response, error_text: str, status: str) -> 
 def classify_incident_creation(
     response: Response, error_text: str, incident_key: str, existing_incident: object
 ) -> Outcome:
-    """Return the outcome of creating an incident. `existing_incident` is an earlier one with our key."""
+    """Return the outcome of creating an incident.
+
+    PagerDuty rejects a duplicate `incident_key`. The caller then passes the `existing_incident` with that key, and the
+    rejection counts as success.
+    """
     if not response.ok and not existing_incident:
         return _classify_error(response, error_text, "create an incident")
 
@@ -105,7 +109,11 @@ def classify_incident_creation(
 def classify_incident_write(
     response: Response, error_text: str, confirmation_path: tuple[str, str], success_verb: str, incident_id: str
 ) -> Outcome:
-    """Return the outcome of a write to an incident. `confirmation_path` locates the confirming field."""
+    """Return the outcome of adding something, such as a note, to an incident.
+
+    The write is confirmed if the response has a value at `confirmation_path`, such as ("note", "id").
+    `success_verb` goes into the message, as in "added a note to".
+    """
     resource, field = confirmation_path
     if not response.ok:
         return _classify_error(response, error_text, WRITE_DESCRIPTIONS[resource].format(incident_id))

@@ -57,7 +57,7 @@ def get_progress(workload: Workload) -> RolloutProgress:
 
 
 def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str) -> Verification:
-    """Verify that the pods of the latest template are ready, with readings for those that are not.
+    """Verify that the pods of the workload's latest revision are ready, and report the errors of those that are not.
 
     `target_label` names the revision in messages. Raises ProviderError.
     """
@@ -67,8 +67,14 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
             message = f"{workload.ref} is set to {target_label} and scaled to 0. No pods are running."
         else:
             message = f"All {progress.desired} pods of {workload.ref} are ready on {target_label}."
-        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+        return Verification(VerificationStatus.SATISFIED, message, readings=(("done", message),))
+    return _verify_incomplete_rollout(access, workload, progress, target_label)
 
+
+def _verify_incomplete_rollout(
+    access: ConnectionConfig, workload: Workload, progress: RolloutProgress, target_label: str
+) -> Verification:
+    """Report the ready pod count and any errors. The rollout fails only once it exceeds its progress deadline."""
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))
     pods = client.list_items(
         access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
@@ -80,13 +86,13 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
 
     ready_count = current.ready if current else 0
     headline = f"{ready_count} of {progress.desired} pods are ready on {target_label}."
-    readings = [("running", headline)]
-    readings += [("failed", error) for error in errors]
+    display_lines = [("running", headline)]
+    display_lines += [("failed", error) for error in errors]
     message = f"{headline} {errors[0]}" if errors else headline
     # Until the controller has observed the latest change, a deadline error belongs to the previous rollout.
     timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
     status = VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET
-    return Verification(status, message, tuple(readings))
+    return Verification(status, message, readings=tuple(display_lines))
 
 
 def get_rollout_errors(workload: Workload) -> dict[str, str]:
