@@ -105,10 +105,8 @@ class OnboardingProgress:
 
     @cached_property
     def first_with_playbook(self) -> RollbackCandidate | None:
-        """The first hosted environment with an applicable published playbook, and that playbook.
-
-        The first environment is queried separately because it usually matches.
-        """
+        """The first hosted environment with an applicable published playbook, and that playbook."""
+        # Each slice is a lazy query. The first environment usually matches, so the others are rarely loaded.
         candidates = chain(self.hosted_environments[:1], self.hosted_environments[1:])
         for environment in candidates:
             playbooks = list_applicable(environment)
@@ -149,8 +147,8 @@ class SetupHint:
 
 
 def get_setup_hint(person: Person) -> SetupHint | None:
-    """Return the overview's hint while no rollback is possible. Administrators also get a link to the setup page."""
-    if _looks_ready(person.organisation_id):
+    """Return a hint about the next setup stage, or None if setup is complete. Administrators also get a link."""
+    if _looks_ready(person.organisation_id):  # a one-query shortcut for the full check below
         return None
     progress = OnboardingProgress(person)
     if progress.stage == "ready":
@@ -168,12 +166,13 @@ def get_setup_hint(person: Person) -> SetupHint | None:
 
 
 def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environment]) -> str:
-    """Return a label if rollbacks lack an approver or a playbook, or else "". One query if everything is set up."""
+    """Return why no rollback is possible (no approver or no playbook), or "" if neither is missing."""
     organisations = Organisation.objects.annotate(has_prerequisites=HAS_PREREQUISITES, approvable=IS_APPROVABLE)
     status = organisations.values("has_prerequisites", "approvable").get(pk=organisation_id)
     if not status["approvable"]:
         return NO_APPROVER_LABEL
-    if status["has_prerequisites"]:  # the organisation has hosting, a target and a playbook, so skip the exact check
+    # Save a query per environment if the organisation already has hosting, a good release and some playbook.
+    if status["has_prerequisites"]:
         return ""
     has_playbook = any(list_applicable(environment) for environment in environments)
     return "" if has_playbook else NO_PLAYBOOK_LABEL
@@ -184,22 +183,25 @@ def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
 
 
 def _approvable_condition() -> Q:
-    """Return a filter for organisations in which a rollback can be approved by a second person, or needs no one."""
+    """Match organisations that have a second person to approve a rollback, or a rule that lets one person act alone."""
     organisation_id = OuterRef("pk")
-    # An account that was set up from a copied invite link, and not verified since, may belong to whoever copied it.
-    owner = Case(When(unconfirmed_link_filter(), then=F("invite_link_copied_by")), default=F("pk"))
-    # The slice is non-empty only if the participants' accounts have at least two owners.
-    second_owner = get_participants(organisation_id).values(owner=owner).distinct()[1:2]
+    # Count people, not accounts: an unverified account made from a copied invite link may belong to whoever copied it.
+    account_owner = Case(When(unconfirmed_link_filter(), then=F("invite_link_copied_by")), default=F("pk"))
+    proposers_and_approvers = get_participants(organisation_id).values(owner=account_owner).distinct()
+    has_second_person = Exists(proposers_and_approvers[1:2])
     needs_no_approval = Q(Exists(_single_operator_rules(organisation_id)))
-    has_independent_approver = Q(Exists(get_approvers(organisation_id)) & Exists(second_owner))
+    has_independent_approver = Q(Exists(get_approvers(organisation_id)) & has_second_person)
     return needs_no_approval | has_independent_approver
 
 
 def _prerequisites_condition() -> Q:
-    """Return a cheap condition: hosting, a good release and a playbook exist, not necessarily for the same service."""
+    """Match organisations that have a hosted production environment, a release to roll back to and a playbook.
+
+    To keep the query cheap, the three need not belong to the same service.
+    """
     organisation_id = OuterRef("pk")
-    hosted = Environment.objects.active().filter(organisation_id=organisation_id, connections__role="hosting")
-    production = hosted.exclude(non_production_filter())
+    environments = Environment.objects.active().filter(organisation_id=organisation_id, connections__role="hosting")
+    production = environments.exclude(non_production_filter())
     good_deployments = Deployment.objects.filter(MAY_BE_KNOWN_GOOD, organisation_id=organisation_id, rolled_back_by="")
     targets = good_deployments.exclude(environment__live=F("pk"))  # never rolled back, and not live now
     playbooks = get_available(organisation_id)

@@ -137,20 +137,22 @@ class CommandGroup:
     def summarise(self, name: str) -> CommandSummary:
         """Return the summary of a command. Raises JobRejectedError."""
         command = self.get_command(name)
-        # Plans store a fingerprint of this command, the backup command that runs before it and their secrets' sources.
-        # Titles are blanked, so that editing one does not invalidate a plan.
         executed = [self.commands[command_name] for command_name in (command.backup_command, name) if command_name]
-        definitions = [{**vars(entry), "title": "", "tool": entry.tool.name} for entry in executed]
-        canonical_json = json.dumps([definitions, self.secret_sources], sort_keys=True)
-        fingerprint = hashlib.sha256(canonical_json.encode()).hexdigest()[:FINGERPRINT_LENGTH]
         return CommandSummary(
             command.title,
             command.argv,
             command.timeout_seconds,
             command.read_only,
             command.backup_command,
-            fingerprint,
+            self._compute_fingerprint(executed),
         )
+
+    def _compute_fingerprint(self, commands: Sequence[Command]) -> str:
+        """Hash the commands and the sources of their secrets, so that a rollback plan can detect later edits."""
+        # Titles are blanked, so that editing one does not invalidate a plan.
+        definitions = [{**vars(command), "title": "", "tool": command.tool.name} for command in commands]
+        canonical_json = json.dumps([definitions, self.secret_sources], sort_keys=True)
+        return hashlib.sha256(canonical_json.encode()).hexdigest()[:FINGERPRINT_LENGTH]
 
 
 def parse_group(table: Table) -> CommandGroup:
@@ -189,7 +191,7 @@ def _parse_command(name: str, table: Table, directory: str, variables: tuple[str
     executable = argv[0]
     if placeholders != set(patterns) or _PLACEHOLDER_RE.search(executable):
         raise table.build_error("arguments", "one pattern per {placeholder}, with no placeholder in the executable")
-    pattern_table = Table(f"{table.label}.arguments", patterns, keys=placeholders)  # validates the patterns below
+    arguments_table = Table(f"{table.label}.arguments", patterns, keys=placeholders)
 
     read_only = table.values.get("reads", False)
     if not isinstance(read_only, bool):
@@ -205,6 +207,7 @@ def _parse_command(name: str, table: Table, directory: str, variables: tuple[str
         timeout_seconds=table.get_seconds("timeout_seconds", DEFAULT_TIMEOUT_SECONDS),
         read_only=read_only,
         backup_command=table.get_text("copy_first", ""),  # the name of a command to run before this one
-        patterns={placeholder: pattern_table.get_pattern(placeholder, "").pattern for placeholder in patterns},
+        # get_pattern() rejects an invalid regular expression.
+        patterns={placeholder: arguments_table.get_pattern(placeholder, "").pattern for placeholder in patterns},
         variables=variables,
     )

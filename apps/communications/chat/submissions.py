@@ -73,7 +73,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     mfa_policy.may_proceed(by).raise_if_denied()
     if submission.form not in SUBMIT_FUNCTIONS:
         raise InvalidInputError("This form is no longer supported. Run the command again.")
-    stored, is_new = ChatSubmission.objects.get_or_create(
+    dedup_record, is_new = ChatSubmission.objects.get_or_create(
         organisation_id=connection.organisation_id,
         connection=connection,
         account=interaction.user[:MAX_ID_LENGTH],
@@ -81,7 +81,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
         defaults={"person": by},
     )
     if not is_new:
-        return _deserialize_result(stored.result)
+        return _deserialize_result(dedup_record.result)
 
     submitted_at = database_now()
     submit_form = SUBMIT_FUNCTIONS[submission.form]
@@ -89,7 +89,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
         dialog = submit_form(by, submission)
     if not isinstance(dialog, Message):
         # The dialog continues with another form, whose submission must not be treated as a duplicate.
-        stored.delete()
+        dedup_record.delete()
         return dialog
 
     # The user must confirm any approval request that the form just created, if it affects production.
@@ -98,12 +98,17 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     )
     for approval_request in created_requests:
         dialog = _ask_for_confirmation(approval_request, dialog)
-    stored.result = _serialize_result(dialog)
-    if submission.form == proposal_form.PROPOSAL_FORM:  # planning is slow, so queue it for a worker
-        stored.pending = {"values": dict(submission.values), "context": dict(submission.context)}
-        stored.next_attempt_at = database_now() + PLANNING_DELAY
-    stored.save()
+    dedup_record.result = _serialize_result(dialog)
+    if submission.form == proposal_form.PROPOSAL_FORM:
+        _schedule_planning(dedup_record, submission)
+    dedup_record.save()
     return dialog
+
+
+def _schedule_planning(record: ChatSubmission, submission: FormSubmission) -> None:
+    """Queue a rollback proposal for a background worker, because planning is slow. The caller saves `record`."""
+    record.pending = {"values": dict(submission.values), "context": dict(submission.context)}
+    record.next_attempt_at = database_now() + PLANNING_DELAY
 
 
 def get_due_submissions() -> QuerySet[ChatSubmission]:

@@ -134,12 +134,14 @@ def _get_incident_disruptions(
         .filter(Q(is_public=True) | needs_disclosure)
         .only("organisation", "environment", "severity", "started_at", "resolved_at")
     )
+
     periods = get_open_periods(incidents)  # a reopened incident has several
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
         for affected in scope.list_affected(incident):
             state = affected.effective_impact if incident.is_public else UNPUBLISHED
             affected_until = affected.recovered_at or now
+            # An environment can recover before the incident is resolved, so cut each period off at its recovery.
             for period in periods[incident.pk]:
                 if period.since <= affected_until:
                     until = min(period.until or now, affected_until)
@@ -173,29 +175,27 @@ def _build_history(
         checked_dates = {today: True} | checked_dates
 
     states = []
-    counted_time = timedelta()
+    time_with_data = timedelta()
     for day in days:
         state = _get_day_state(day, disruptions, checks_passed=checked_dates.get(day.date, False))
         states.append(state)
         if state != NO_DATA:
-            counted_time += day.until - day.since
+            time_with_data += day.until - day.since
+
     uptime_percent = None
-    if checked_dates and counted_time:
+    if checked_dates and time_with_data:  # without any check results, the uptime is unknown
         outages = [disruption for disruption in disruptions if disruption.state in OUTAGE_STATES]
         downtime = _sum_without_overlap(outages, days[0].since, days[-1].until)
-        uptime_ratio = 1 - downtime / counted_time
+        uptime_ratio = 1 - downtime / time_with_data
         # Round down to two decimal places, so that a short outage is never shown as 100%.
         uptime_percent = math.floor(10_000 * uptime_ratio) / 100
     return ComponentHistory(component, _group_days(days, states), uptime_percent, Counter(states))
 
 
 def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, checks_passed: bool) -> str:
-    """Return the day's worst state for the uptime bar.
-
-    UNPUBLISHED means that health is unknown: checks did not pass, or an incident was not disclosed. It outranks
-    "working" but no published disruption, and is displayed as NO_DATA.
-    """
+    """Return the day's worst state: a published disruption, else NO_DATA if its health is unknown, else "working"."""
     states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
+    # UNPUBLISHED marks an undisclosed incident. A day without passing checks is treated alike: its health is unknown.
     states.add("working" if checks_passed else UNPUBLISHED)
     worst_state = min(states, key=WORST_FIRST.index)
     return NO_DATA if worst_state == UNPUBLISHED else worst_state

@@ -56,6 +56,7 @@ def connect(
     adapter = validate.require_provider(provider)
     selected_runner = validate.clean_runner(adapter, organisation.pk, runner)
     has_runner = selected_runner is not None
+    # The credentials may be a pasted config file, which can also supply the URL.
     entered = import_config_file(adapter, ConnectionConfig(base_url, settings or {}, credentials or {}))
     connection = Connection(
         organisation=organisation,
@@ -73,6 +74,7 @@ def connect(
     )
     exposes_portal_identity = _validate_identity(adapter, connection, clean_credentials)
     connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
+    # Record which server the credentials were entered for, so that they are not sent to another without approval.
     connection.credentials_destination = destinations.get_current(connection, clean_credentials).as_json()
     _save(connection, force_insert=True)
 
@@ -131,39 +133,28 @@ def update(
 ) -> Connection:
     """Update the given fields. `runner` is an ID, or "" to connect directly.
 
-    Changing the URL, settings or runner clears the findings and bumps the version, so approved plans need a new
-    approval. If the destination (the server that receives the secrets) changes without new `credentials`, the stored
-    ones are withheld until a second user approves. Raises ForbiddenError, InvalidInputError or ApplicationError.
+    Changing the URL, settings or runner invalidates the last connection check and any approved plans. If the stored
+    secrets would now go to another server (their destination), they are withheld until a second user approves.
+    Raises ForbiddenError, InvalidInputError or ApplicationError.
     """
     with track_change(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
         permissions.may_connect(by).raise_if_denied()
         adapter = validate.require_provider(connection.provider)
-        old_url = connection.base_url
-        old_settings = connection.settings
-        old_destination = destinations.get_current(connection, credentials={})
-        # A database trigger may have stored the destination with a copy of every setting. Reading and rewriting it
-        # keeps only those that select the server, so that other settings removed below do not linger there.
+        old_destination = destinations.get_current(connection, credentials={})  # compared without CA certificates
+        # Normalise the stored JSON. A database trigger copies all settings into it, and removed ones must not linger.
         connection.credentials_destination = destinations.get_bound(connection).as_json()
 
         new_name = connection.name if name is None else validate.clean_name(name)
-        old_runner_id = str(connection.runner_id or "")
-        runner_changed = runner is not None and str(runner) != old_runner_id
-        if runner_changed:
-            connection.runner = validate.clean_runner(adapter, connection.organisation_id, runner)
-            allowlist.authorise_assignments(connection, by=by)
-        has_runner = connection.runner_id is not None
-        if base_url is not None or runner_changed:  # which URLs are valid depends on whether there is a runner
-            new_url = connection.base_url if base_url is None else base_url
-            connection.base_url = _validate_base_url(adapter, new_url, has_runner=has_runner)
-        if settings is not None:
-            connection.settings = validate.clean_settings(adapter, settings, connection.settings, has_runner=has_runner)
+        runner_changed = _update_runner(adapter, connection, runner, by=by)
+        if runner_changed and base_url is None:
+            base_url = connection.base_url  # revalidate it, because the allowed URLs depend on the runner
+        config_changed = _update_config(adapter, connection, base_url, settings)
 
         changes = []
         if new_name != connection.name:
             changes.append(f"renamed to “{new_name}”")
             connection.name = new_name
-        config_changed = connection.base_url != old_url or connection.settings != old_settings
         if config_changed:
             changes.append("changed the URL or settings")
         if runner_changed:
@@ -181,6 +172,30 @@ def update(
     return connection
 
 
+def _update_runner(adapter: Provider, connection: Connection, runner_id: str | UUID | None, *, by: Actor) -> bool:
+    """Set the runner without saving, and return whether it changed. None keeps the runner and "" removes it."""
+    old_runner_id = str(connection.runner_id or "")
+    if runner_id is None or str(runner_id) == old_runner_id:
+        return False
+    connection.runner = validate.clean_runner(adapter, connection.organisation_id, runner_id)
+    allowlist.authorise_assignments(connection, by=by)
+    return True
+
+
+def _update_config(
+    adapter: Provider, connection: Connection, base_url: str | None, settings: Mapping[str, object] | None
+) -> bool:
+    """Set the URL and settings without saving, and return whether either changed. None keeps the current value."""
+    old_url = connection.base_url
+    old_settings = connection.settings
+    has_runner = connection.runner_id is not None
+    if base_url is not None:
+        connection.base_url = _validate_base_url(adapter, base_url, has_runner=has_runner)
+    if settings is not None:
+        connection.settings = validate.clean_settings(adapter, settings, old_settings, has_runner=has_runner)
+    return connection.base_url != old_url or connection.settings != old_settings
+
+
 @transaction.atomic
 def set_credentials_expiry(connection: Connection, *, by: Actor, expires_on: date | None) -> Connection:
     """Store the date on which the credentials expire, for a provider that does not report it. Raises ForbiddenError."""
@@ -194,7 +209,10 @@ def set_credentials_expiry(connection: Connection, *, by: Actor, expires_on: dat
 
 
 def mark_runner_replaced(runner: Runner, *, by: Actor) -> None:
-    """Treat a runner's enrolment like a new URL for its connections, because another machine may now serve them."""
+    """Invalidate the checks and approved plans of a runner's connections after the runner enrols.
+
+    The runner may now be on another machine, so sending secrets to it may also need a new approval.
+    """
     for connection in runner.connections.filter(removed_at=None).order_by("pk"):
         with track_change(connection):
             locked_connection = Connection.objects.select_for_update().get(pk=connection.pk)
@@ -231,7 +249,7 @@ def remove(connection: Connection, *, by: Principal) -> None:
 
 
 def _save_change(connection: Connection, by: Actor, changes: str, *, is_retargeted: bool) -> None:
-    """Save the connection and record the change. A change of target also starts a new version."""
+    """Save the connection and record the change. `is_retargeted` means that its URL, settings or runner changed."""
     details: dict[str, Any] = {}
     if is_retargeted:
         _start_new_version(connection)
@@ -285,15 +303,15 @@ def _store_credentials(
     )
     exposes_portal_identity = _validate_identity(adapter, connection, clean_credentials)
 
-    # Retained secrets stay bound to the destination that they were entered for.
     secret_names = destinations.list_secret_names(connection, clean_credentials)
     retained_secrets = [name for name in secret_names if name not in entered.credentials]
     old_destination = destinations.get_current(connection, old_credentials)
     new_destination = destinations.get_current(connection, clean_credentials)
-    bound = destinations.get_bound(connection) if retained_secrets else new_destination
-    if bound.fingerprints is None:  # a binding made by the database trigger lacks the hashes of CA certificates
-        bound = replace(bound, fingerprints=old_destination.fingerprints)
-    connection.credentials_destination = bound.as_json()
+    if retained_secrets:
+        _keep_bound_destination(connection, old_destination.fingerprints)
+    else:
+        connection.credentials_destination = new_destination.as_json()
+    # All secrets share one destination, so new ones cannot join ones that were entered for another server.
     has_new_secrets = retained_secrets != secret_names
     if has_new_secrets and destinations.list_differences(connection, clean_credentials):
         _reject_retained_secrets(adapter, retained_secrets)
@@ -312,6 +330,14 @@ def _store_credentials(
     elif new_destination != old_destination:  # for example, a new CA certificate with a retained token
         credential_release.handle_move(connection, by=by)
     return connection
+
+
+def _keep_bound_destination(connection: Connection, fingerprints: dict[str, str] | None) -> None:
+    """Keep the secrets bound to their current server, adding `fingerprints` (CA certificate hashes) if missing."""
+    destination = destinations.get_bound(connection)
+    if destination.fingerprints is None:  # written by a database trigger, which cannot decrypt the certificates
+        destination = replace(destination, fingerprints=fingerprints)
+    connection.credentials_destination = destination.as_json()
 
 
 def _validate_stored_identity(adapter: Provider, connection: Connection) -> None:

@@ -35,14 +35,17 @@ def record_heartbeat(runner: Runner, poll: messages.Poll) -> None:
     """Store that the runner is online, and what it has reported about itself."""
     reported = {"hostname": poll.hostname, "version": poll.version, "inventory": poll.inventory}
     changes = {name: value for name, value in reported.items() if getattr(runner, name) != value}
+    # Matching on the token hash skips the update if the token was revoked during this request.
     Runner.objects.filter(pk=runner.pk, token_hash=runner.token_hash).update(last_seen_at=Now(), **changes)
 
 
 def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, object] | None:
     """Return the response to a long poll, or None to keep waiting.
 
-    The poll ends when there are new jobs, when its time is up (`is_final`), or when the runner's token is revoked.
+    `known_ids` are the jobs that the runner already has. The poll ends when there are new jobs, when its time is up
+    (`is_final`), or when the runner's token is revoked.
     """
+    # `collected_at` is set once the portal is done with a job.
     queued = runner.jobs.filter(
         state=JobState.QUEUED, collected_at=None, expires_at__gt=Now(), runner__token_hash=runner.token_hash
     )
@@ -51,7 +54,7 @@ def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> 
     if new_jobs:
         queued.filter(pk__in=[job.pk for job in new_jobs], delivered_at=None).update(delivered_at=Now())
     payloads = [_decrypt_payload(job) for job in new_jobs]
-    signed_jobs = [payload for payload in payloads if payload]
+    signed_jobs = [payload for payload in payloads if payload]  # None if decryption failed
 
     current = Runner.objects.annotate(now=clock_timestamp()).values("token_hash", "now").get(pk=runner.pk)
     is_token_revoked = current["token_hash"] != runner.token_hash
@@ -66,10 +69,10 @@ def claim(job: RunnerJob, claim_id: str) -> None:
 
 
 def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object] | None:
-    """Return the response to a runner's request to start the job, or None while the worker has not decided.
+    """Tell a polling runner whether it may start the job, or return None to keep it waiting.
 
-    `claim_id` identifies the request, and only the one that claimed the job can be granted. A retry of it is granted
-    again within GRANT_LIFETIME. When the wait is over (`is_final`), a job that is still undecided is withdrawn.
+    The runner first claims the job with `claim_id`. A portal worker then grants permission by moving the job from
+    CLAIMED to STARTED. `is_final` means that the poll has timed out, so a job that is still waiting is withdrawn.
     """
     rows = RunnerJob.objects.filter(pk=job.pk)
     if is_final:
@@ -82,6 +85,7 @@ def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object
     if row["claim"] == claim_id:
         if row["state"] == JobState.CLAIMED:
             return None
+        # The grant stays valid for a while, so that the runner can retry its request.
         if row["state"] == JobState.STARTED and row["now"] - row["started_at"] < GRANT_LIFETIME:
             return {"granted": True}
     if row["state"] == JobState.WITHDRAWN and row["result"]:
@@ -91,12 +95,16 @@ def get_grant(job: RunnerJob, claim_id: str, is_final: bool) -> dict[str, object
 
 @transaction.atomic
 def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
-    """Store the part of a chunk that is new, and return where to continue and whether to stop."""
+    """Append a chunk of a running job's output, skipping text that is already stored or over the size limit.
+
+    The response gives the runner the offset to send next, and the reason to stop the job ("" to keep running).
+    """
+    # A SILENT job has started, but the portal has stopped waiting for its result.
     rows = RunnerJob.objects.filter(pk=job.pk, state__in=[JobState.STARTED, JobState.SILENT])
     row = rows.select_for_update(no_key=True).values("stop_reason", length=Length("output")).first()
-    end = chunk.offset + len(chunk.text)
-    if row is None:  # read-only, never started or already finished
-        return {"next_offset": end, "stop": ""}
+    chunk_end = chunk.offset + len(chunk.text)
+    if row is None:  # discard the output of a job that is read-only, never started or already finished
+        return {"next_offset": chunk_end, "stop": ""}
 
     stored_length = row["length"]
     free_length = MAX_OUTPUT_LENGTH - stored_length
@@ -104,12 +112,12 @@ def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
     if has_gap:
         new_text = ""
         # Ask for the missing output again, unless there is no room for it anyway.
-        next_offset = stored_length if free_length > 0 else end
+        next_offset = stored_length if free_length > 0 else chunk_end
     else:
         overlap = stored_length - chunk.offset
         unseen_text = chunk.text[overlap:]
         new_text = unseen_text[:free_length]
-        next_offset = max(stored_length, end)
+        next_offset = max(stored_length, chunk_end)
 
     if new_text:
         rows.update(last_contact_at=Now(), output=Concat("output", Value(new_text)))
@@ -120,17 +128,14 @@ def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
 
 @transaction.atomic
 def store_result(job: RunnerJob, result: messages.Result) -> None:
-    """Store a job's first result. It is recorded as late if the worker has stopped waiting.
-
-    A "nothing changed" result is ignored unless it comes from the runner process that claimed the job. Another
-    process, such as a clone of the runner, is refused a job that is already running and reports it as not started.
-    Storing that would trigger an automatic retry while the job runs.
-    """
+    """Store the result that a runner reports for a job, unless the job already has one."""
     rows = RunnerJob.objects.filter(pk=job.pk)
     locked_row = rows.select_for_update(no_key=True).values_list("state", "claim").first()
     state, claim_id = locked_row or ("", "")  # the job may have been deleted
     is_claimed_by_other = bool(claim_id) and claim_id != result.claim
     if result.status.changed_nothing and is_claimed_by_other:
+        # A duplicate runner process was refused the job and reports it as not started. Storing that would trigger
+        # a retry while the first process is still running the job.
         return
 
     fields = result.model_dump(mode="json", exclude={"claim", "data"})
@@ -140,7 +145,7 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
     else:
         fields["data"] = result.data
     finished_count = jobs.finish(rows, fields, encrypted_response)
-    is_late = state == JobState.SILENT  # the worker had stopped waiting
+    is_late = state == JobState.SILENT  # the portal had stopped waiting for this result
     if finished_count and is_late:
         late_results.record_late_result(rows.get())
 

@@ -47,7 +47,10 @@ class EventsV2Scheme(AlertWebhookScheme):
         return super().redact(json.dumps(event).encode(), secret)
 
     def normalise(self, payload: Mapping[str, object], settings: Mapping[str, object]) -> Mapping[str, object]:
-        """Validate the event, and assign a `dedup_key` to a trigger that has none. Raises PayloadError."""
+        """Validate the event and convert it to alerts. Raises PayloadError.
+
+        An acknowledgement is accepted but ignored. A trigger without a `dedup_key` gets a random one.
+        """
         if errors := _validate(payload):
             raise PayloadError(*errors)
         action = payload["event_action"]
@@ -126,23 +129,27 @@ def _build_alerts(event: Mapping[str, Any], key: str) -> list[Alert]:
         return build_alert(key, title, fires=False, at=received_at)
 
     details = event["payload"]
-    labels = {"severity": clean_text(details["severity"]).lower(), "client": clean_text(event.get("client"))}
-    labels |= {name: clean_text(details.get(name)) for name in LABEL_FIELDS}
-    custom_details = details.get("custom_details")
-    if isinstance(custom_details, dict):  # these never override a standard label that has a value
-        custom_labels = {clean_text(name): clean_text(value) for name, value in custom_details.items()}
-        labels |= {name: value for name, value in custom_labels.items() if not labels.get(name)}
-    non_empty_labels = [(name, value) for name, value in labels.items() if value]
-
     return build_alert(
         key,
         details["summary"],
         fires=True,
-        labels=non_empty_labels[:MAX_LABELS],
+        labels=list(_build_labels(event).items())[:MAX_LABELS],
         url=_get_url(event),
         began_at=details.get("timestamp"),
         at=received_at,
     )
+
+
+def _build_labels(event: Mapping[str, Any]) -> dict[str, str]:
+    """Return a trigger event's non-empty labels. Standard fields take precedence over `custom_details`."""
+    details = event["payload"]
+    labels = {"severity": clean_text(details["severity"]).lower(), "client": clean_text(event.get("client"))}
+    labels |= {name: clean_text(details.get(name)) for name in LABEL_FIELDS}
+    custom_details = details.get("custom_details")
+    if isinstance(custom_details, dict):
+        custom_labels = {clean_text(name): clean_text(value) for name, value in custom_details.items()}
+        labels |= {name: value for name, value in custom_labels.items() if not labels.get(name)}
+    return {name: value for name, value in labels.items() if value}
 
 
 def _get_url(event: Mapping[str, object]) -> object:

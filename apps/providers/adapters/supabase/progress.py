@@ -27,26 +27,26 @@ DATABASE_SERVICES = ("db",)
 
 
 def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
-    """Report the project status, which does not reveal whether this particular restore ran."""
+    """Report the restore as UNREADABLE, because Supabase exposes only the project status, not which restore ran."""
     status = sanitise_text(client.fetch_project(access)["status"])
     text = f"The project is {status}. Supabase does not report which restore was applied."
-    # Without an attempt, this is planning, so a running restore cannot be this step's.
+    # `attempt` is None during planning. A restore that is running then was started by something else.
     in_progress = attempt is not None and status == "RESTORING"
     return Observation(ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=in_progress)
 
 
 def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
-    """Observe whether the restore point exists and was created by this step."""
-    identity = {"restore_point": requested_name}
-    name = limits.get_run_point_name(requested_name, attempt)
-    baseline = attempt.baseline_readings if attempt else None
+    """Report DESIRED if this rollback step created the restore point and it is available, and OTHER if not."""
+    identity = {"restore_point": requested_name}  # compared between observations to detect drift
+    name = limits.get_run_point_name(requested_name, attempt)  # adds a suffix that is unique to the run
     point = client.fetch_restore_point(access, name)
     if point is None:
         return Observation(ObservedState.OTHER, f"Restore point {name} does not exist yet.", identity)
+
     readings = {"status": point.status}
-    # The baseline is what was read before this step sent its request. It is None if nothing was sent yet, and has a
-    # status if the restore point existed then.
-    predates_step = baseline is None or "status" in baseline
+    readings_before_request = attempt.baseline_readings if attempt else None
+    # The step cannot have created the point if it has sent no request yet, or if the point already had a status.
+    predates_step = readings_before_request is None or "status" in readings_before_request
     if predates_step:
         text = f"Restore point {name} predates this step and does not include later writes."
         return Observation(ObservedState.OTHER, text, identity, readings)
@@ -78,8 +78,14 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         )
         database_line = ("running", f"database: {sanitise_text(error or database_status)}")
         return Verification(VerificationStatus.NOT_YET, text, (project_line, database_line))
+    return _verify_postgres_restarted(access, call, attempt)
 
-    # The project is also healthy before the restore begins, so check that Postgres has restarted.
+
+def _verify_postgres_restarted(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+    """Verify that a healthy project has been restored, rather than still waiting for the restore to begin.
+
+    A restore restarts Postgres, so an old start time means that it has not run. Passes if either time is unknown.
+    """
     started_at = client.fetch_postgres_start_time(access)
     earliest_restart = limits.get_earliest_restart_time(access, call, attempt)
     if started_at and earliest_restart and started_at < earliest_restart:
@@ -89,7 +95,7 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         )
         return Verification(VerificationStatus.NOT_YET, text, (("running", text),))
 
-    lines = [project_line, ("done", "database: ACTIVE_HEALTHY")]
+    lines = [("done", "project: ACTIVE_HEALTHY"), ("done", "database: ACTIVE_HEALTHY")]
     if started_at:
         lines.append(("done", f"Postgres started at {limits.format_timestamp(started_at)}"))
     return Verification(VerificationStatus.SATISFIED, "The project is healthy after the restore.", tuple(lines))
