@@ -54,7 +54,7 @@ def reschedule_after_jump(now: datetime) -> None:
     Rollback.objects.active().filter(wake_at__gt=cutoff).update(wake_at=now)
     Notification.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
     LiveMessage.objects.filter(next_check_at__gt=cutoff).update(next_check_at=now)
-    Environment.objects.filter(next_poll_at__gt=cutoff).update(next_poll_at=None)
+    Environment.objects.filter(next_poll_at__gt=cutoff).update(next_poll_at=None)  # None means "poll immediately"
     Environment.objects.filter(next_targets_poll_at__gt=cutoff).update(next_targets_poll_at=None)
     Watch.objects.filter(next_check_at__gt=cutoff).update(next_check_at=now)
     restart_after_clock_jump(now)

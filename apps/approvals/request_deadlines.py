@@ -37,7 +37,7 @@ def list_acknowledgements(
     """Return each required acknowledgement with its person, role, due time and acknowledgement time."""
     return [
         {
-            "debt": acknowledgement,
+            "debt": acknowledgement,  # legacy key for the model instance
             "name": acknowledgement.person.name,
             "role": names_by_role.get(acknowledgement.role, acknowledgement.role),
             "due_at": acknowledgement.due_at,

@@ -62,7 +62,10 @@ def describe_intervals(environments: Collection[Environment]) -> dict[UUID, str]
 
 
 def measure_intervals(environments: Collection[Environment] | None = None) -> dict[UUID, ProbeInterval]:
-    """Return the probe interval of each environment (default: all) with at least two rounds. One query."""
+    """Return the configured and actual seconds between health probes, by environment ID, in one query.
+
+    Covers all environments by default, and omits those that were probed fewer than two times.
+    """
     environment_ids = None if environments is None else [environment.pk for environment in environments]
     with connection.cursor() as cursor:
         cursor.execute(

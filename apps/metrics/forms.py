@@ -37,7 +37,7 @@ class MetricFilterForm(forms.Form):
         )
 
     def get_selection(self) -> Selection:
-        """Return the selection. An invalid period falls back to the default and adds a form error."""
+        """Return the period and filters to report on. An invalid period adds a form error and uses the default."""
         self.is_valid()  # fills `cleaned_data` with the valid fields
         filters = self.cleaned_data
         organisation = self.person.organisation

@@ -66,10 +66,12 @@ def describe(cause: Cause, attempt_count: int = 1) -> str:
     """Describe the provider's response: "Vercel returned 500 on 5 attempts: “Internal error”."."""
     text = SUMMARIES[cause["category"]].format(provider=cause["provider"])
     status = cause["status"]
-    if status and status >= 300:  # omit a 2xx status, with which some providers report errors
-        # If an operator can fix the cause, keep the summary that names it. Otherwise, report just the status.
-        text = f"{text} ({status})" if is_fixable(cause) else f"{cause['provider']} returned {status}"
-    text += PHASE_CLAUSES.get(cause["phase"], "")
+    if status and status >= 300:  # some providers report errors with a 2xx status, which is not worth showing
+        if is_fixable(cause):
+            text += f" ({status})"  # keep the summary, which tells the operator what to fix
+        else:
+            text = f"{cause['provider']} returned {status}"
+    text += PHASE_CLAUSES.get(cause["phase"], "")  # such as " during verification"
     if attempt_count > 1:
         text += f" on {attempt_count} attempts"
     quote = cause["provider_message"].removesuffix(".")
@@ -90,10 +92,11 @@ def find_run_cause(rollback: Rollback, steps: Iterable[Step]) -> Cause | None:
     """Return the provider error that stopped the run, or None if it is not stopped or had another reason."""
     if rollback.state not in {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}:
         return None
-    steps_with_cause = [step for step in steps if step.cause]
-    # A step that succeeded or was skipped has an error only if undoing it failed, which is the most recent problem.
-    if stuck_undos := [step for step in steps_with_cause if step.is_done]:
-        return stuck_undos[0].cause
-    # This leaves out failed steps that the run was allowed to continue past.
-    unfinished_steps = [step for step in steps_with_cause if not step.is_finished]
-    return unfinished_steps[-1].cause if unfinished_steps else None
+    errored_steps = [step for step in steps if step.cause]
+    # An error on a successful or skipped step comes from a failed undo. Undos run last, so report that error.
+    for step in errored_steps:
+        if step.is_done:
+            return step.cause
+    # Otherwise, report the last step that blocks the run. A failure with `on_failure: continue` counts as finished.
+    blocking_steps = [step for step in errored_steps if not step.is_finished]
+    return blocking_steps[-1].cause if blocking_steps else None

@@ -34,7 +34,7 @@ def open_checklists(run: Rollback, phase: str) -> None:
 def open_documentation_checklist(run: Rollback) -> None:
     """Open the checklist of places to document the run, plus a review item if the playbook has an owner."""
     definition = get_definition(run.revision)
-    items = [{"text": record[:MAX_ITEM_LENGTH]} for record in definition.records]
+    items = [{"text": place[:MAX_ITEM_LENGTH]} for place in definition.records]
     if definition.owner:
         items.append(_build_review_item(run, definition))
     open_checklist(run, DOCUMENTATION_CHECKLIST_TITLE, items)
@@ -55,7 +55,7 @@ def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, objec
 def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, object]]:
     """Convert playbook items to checklist items, with due dates counted from `due_from`.
 
-    Items that a step of the run has already verified are omitted.
+    An item's `proven_by` names a step that checks the same thing. The item is omitted if that step passed conclusively.
     """
     passed_steps = run.steps.filter(kind__in=("check", "action"), state=StepState.SUCCEEDED)
     verified_step_names = {step.name for step in passed_steps if step.is_conclusive}
@@ -71,7 +71,6 @@ def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
     owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""
     text = f"Review revision {run.revision.number} of the playbook “{definition.name}” for gaps and errors.{owner_note}"
-    # The item needs no due date, because the playbook stores when its review is due.
     return {"text": text[:MAX_ITEM_LENGTH], "role": role.slug if role else ""}
 
 

@@ -44,14 +44,14 @@ def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) ->
     selection = select_rule([to_candidate(rule_a, shared_situation), to_candidate(rule_b, shared_situation)])
     assert selection is not None
     winner = rule_a if selection.winner.rule_id == str(rule_a.pk) else rule_b
-    # Despite its name, `less_strict` also includes a rule that lost a tie.
-    is_tie = any(rank_requirement(loser) == rank_requirement(selection.winner) for loser in selection.less_strict)
+    losers = selection.less_strict  # also includes an equally strict rule that lost the tie-break
+    is_tie = any(rank_requirement(loser) == rank_requirement(selection.winner) for loser in losers)
     return Overlap(rule_a, rule_b, winner, is_tie)
 
 
 def _find_shared_situation(rule_a: Rule, rule_b: Rule) -> Situation | None:
     """Return an example of a request that both rules would match, or None if there is none."""
-    arbitrary_kind = next(iter(REQUEST_KINDS))
+    arbitrary_kind = next(iter(REQUEST_KINDS))  # the example needs a kind even if neither rule restricts it
     kind = _find_shared_value(rule_a.kinds, rule_b.kinds, default=arbitrary_kind)
     severity = _find_shared_value(rule_a.severities, rule_b.severities)
     procedure = _find_shared_value(rule_a.procedures, rule_b.procedures)

@@ -77,11 +77,10 @@ def enqueue(
     live_kind: str = "",
     **fields: Unpack[NotificationFields],
 ) -> int:
-    """Queue a message. Return 1 if it is new, or 0 if its deduplication key, `reason`, was used on this connection.
+    """Queue a message and return the number queued: 1, or 0 for a duplicate.
 
-    A chat message with a `live_kind` is later edited in place as the object that it shows changes. A chat message about
-    an incident is a reply in the incident's thread, whose root message is also queued if needed.
-
+    `reason` is the deduplication key, unique per connection.
+    `live_kind` is the type of object, such as an incident, whose changes are later edited into this chat message.
     `subject` is collapsed to one line to prevent header injection.
     """
     duplicates = Notification.objects.filter(
@@ -90,6 +89,7 @@ def enqueue(
     if duplicates.exists():
         return 0
 
+    # Chat messages about an incident go in its thread in the default channel, so the thread's root must exist first.
     incident = fields.get("incident")
     is_chat = get_chat_provider(connection) is not None
     is_thread_root = live_kind == LiveMessageKind.INCIDENT

@@ -119,29 +119,39 @@ def enqueue_batches(
 
 def _get_recipients(update: Update) -> QuerySet[Subscription]:
     """Return the confirmed, unpaused subscriptions that receive this update, one per email address."""
-    link_audiences = list_receiving_audiences(update.audience)
-    of_incident = build_incident_filter(update.incident_id)  # also matches the incidents merged into this one
-
-    # People subscribe through a share link, from their account, or on the public status page.
-    active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
-    condition = of_incident & Q(link__in=active_links)
-    if update.audience != Visibility.INTERNAL:
-        condition |= of_incident & Q(person__isnull=False)
-    if update.audience == Visibility.PUBLIC:
-        condition |= _build_page_subscriber_filter(update)
-
+    condition = _build_subscriber_filter(update)
     # Anyone emailed about the incident also gets its resolution, even if their selection or the page has changed since.
     if update.phase == IncidentState.RESOLVED:
-        was_notified = Exists(NotifiedIncident.objects.filter(of_incident, subscription=OuterRef("pk")))
-        may_receive = Q(link__revoked_at=None, link__audience__in=link_audiences)  # an expired link still counts
-        if update.audience == Visibility.PUBLIC:
-            may_receive |= Q(link=None)  # a public update needs no link
-        condition |= was_notified & may_receive
+        condition |= _build_past_recipient_filter(update)
 
     queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
     # If an address has several subscriptions, prefer one to the incident over one to the whole page.
     return queryset.order_by("email", F("incident").desc(nulls_last=True)).distinct("email")
+
+
+def _build_subscriber_filter(update: Update) -> Q:
+    """Match the subscriptions that follow the update's incident and belong to its audience."""
+    link_audiences = list_receiving_audiences(update.audience)
+    of_incident = build_incident_filter(update.incident_id)  # also matches the incidents merged into this one
+    active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
+    condition = of_incident & Q(link__in=active_links)  # subscribed through a share link
+    if update.audience != Visibility.INTERNAL:
+        condition |= of_incident & Q(person__isnull=False)  # subscribed from a user account
+    if update.audience == Visibility.PUBLIC:
+        condition |= _build_page_subscriber_filter(update)
+    return condition
+
+
+def _build_past_recipient_filter(update: Update) -> Q:
+    """Match the subscriptions that were already emailed about the incident and may read this update."""
+    of_incident = build_incident_filter(update.incident_id)
+    was_notified = Exists(NotifiedIncident.objects.filter(of_incident, subscription=OuterRef("pk")))
+    link_audiences = list_receiving_audiences(update.audience)
+    may_read = Q(link__revoked_at=None, link__audience__in=link_audiences)  # an expired share link still counts
+    if update.audience == Visibility.PUBLIC:
+        may_read |= Q(link=None)  # a public update needs no share link
+    return Q(was_notified) & may_read
 
 
 def _build_page_subscriber_filter(update: Update) -> Q:
@@ -165,7 +175,8 @@ def _can_still_view(subscription: Subscription, update: Update) -> bool:
 def _get_status_url(update: Update, subscription: Subscription) -> str:
     """Return the status page URL for this subscriber, or an empty string if their share link is no longer valid."""
     if subscription.link:
-        return "" if subscription.link.over else shared_links.get_url(subscription.link)
+        is_revoked_or_expired = bool(subscription.link.over)
+        return "" if is_revoked_or_expired else shared_links.get_url(subscription.link)
     if subscription.person:
         return settings.BASE_URL + update.incident.status_url
     slug = update.incident.organisation.slug
@@ -175,13 +186,14 @@ def _get_status_url(update: Update, subscription: Subscription) -> str:
 def prepare_retry(notification: Notification, outcome: Outcome) -> None:
     """Remove the recipients that the server has accepted or permanently rejected, so that a retry skips them."""
     _pause_unknown_mailboxes(notification, outcome)
-    settled: set[str] = set()
-    for key in SETTLED_EVIDENCE_KEYS:
-        settled.update(normalise_emails(outcome.evidence.get(key)))
-    if not settled:
+    emails_to_skip: set[str] = set()
+    for result in SETTLED_EVIDENCE_KEYS:  # the evidence lists addresses by result: accepted, nonexistent or rejected
+        emails_to_skip.update(normalise_emails(outcome.evidence.get(result)))
+    if not emails_to_skip:
         return
+    # `recipients` and `unsubscribe_urls` are parallel lists.
     remaining_indexes = [
-        index for index, email in enumerate(notification.recipients) if normalise_email(email) not in settled
+        index for index, email in enumerate(notification.recipients) if normalise_email(email) not in emails_to_skip
     ]
     if notification.unsubscribe_urls:
         notification.unsubscribe_urls = [notification.unsubscribe_urls[index] for index in remaining_indexes]
@@ -189,16 +201,15 @@ def prepare_retry(notification: Notification, outcome: Outcome) -> None:
 
 
 def is_sender_rejection(notification: Notification, outcome: Outcome) -> bool:
-    """Return True if emails failed because of the sender's quota, permissions or credentials, and should be retried.
-
-    Returns False for an email to an individual user, such as an approver. That fails without retries, so that whoever
-    is waiting for the user knows to reach them another way.
-    """
+    """Return True if an email should be retried because the sender's quota, permissions or credentials failed it."""
     connection = notification.connection
     cause = get_cause(outcome)
-    if connection is None or notification.person_id or not is_email_provider(connection.provider):
+    if notification.person_id:
+        # An email to one user, such as an approver, fails at once so that responders know to reach them another way.
         return False
-    return cause is not None and cause.is_fixable
+    if connection is None or not is_email_provider(connection.provider):
+        return False
+    return cause is not None and cause.is_fixable  # an operator can fix it, as with a quota or credentials
 
 
 def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
@@ -209,20 +220,30 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     """
     should_log = False
     may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
-    can_split = may_have_bad_address and notification.subscribers > 1
-    if can_split and not is_sender_rejection(notification, outcome):
+    has_several_recipients = notification.subscribers > 1
+    if may_have_bad_address and has_several_recipients and not is_sender_rejection(notification, outcome):
         _split_batch(notification)
-    elif outcome.kind is not OutcomeKind.SUCCEEDED and notification.update_id:
-        failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
-        should_log = not failed_batches.exclude(pk=notification.pk).exists()
+    elif outcome.kind is not OutcomeKind.SUCCEEDED:
+        should_log = _is_first_failed_batch(notification)
 
-    # Stop mailing addresses that do not exist, then erase all addresses from the notification.
     _pause_unknown_mailboxes(notification, outcome)
+    _erase_addresses(notification)
+    return should_log
+
+
+def _is_first_failed_batch(notification: Notification) -> bool:
+    """Return True if the batch belongs to a status update that has no other failed batch."""
+    if not notification.update_id:
+        return False
+    failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
+    return not failed_batches.exclude(pk=notification.pk).exists()
+
+
+def _erase_addresses(notification: Notification) -> None:
     for email in notification.recipients:
         notification.last_error = notification.last_error.replace(email, "[redacted]")
     notification.recipients = []
     notification.unsubscribe_urls = []
-    return should_log
 
 
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:

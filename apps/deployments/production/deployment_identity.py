@@ -27,7 +27,7 @@ MAX_REGISTRATION_LEAD = timedelta(hours=1)  # a pipeline may register a deployme
 
 
 def sync_identities(environment: Environment, report: HostReport) -> None:
-    """Store the provider's immutable ID on each deployment, and correct references that are out of date.
+    """Update the stored deployments' immutable IDs and references from the hosting provider's report.
 
     A reference, such as a revision number, can be reused or changed by the provider; an immutable ID cannot.
     The caller holds the environment's row lock.
@@ -40,22 +40,30 @@ def sync_identities(environment: Environment, report: HostReport) -> None:
     deployments = list(related.order_by("deployed_at", "pk"))
 
     for deployment in deployments:
-        hosted = by_reference.get(deployment.reference)
-        if hosted is None or hosted.immutable_id == deployment.immutable_id:
-            continue
-        if not deployment.immutable_id and _can_adopt(deployment, hosted):
-            deployment.immutable_id = hosted.immutable_id
-            deployment.save(update_fields=["immutable_id"])
-            link_deployment(deployment)
-        else:  # the provider has reused the reference for another deployment
-            _free_reference(deployment)
-
-    # If the provider has renumbered a revision, give its new reference to the oldest deployment of that revision.
+        if deployment.reference in by_reference:
+            _reconcile_immutable_id(deployment, by_reference[deployment.reference])
     for hosted in by_id.values():
-        matches = [deployment for deployment in deployments if deployment.immutable_id == hosted.immutable_id]
-        has_current_reference = any(deployment.reference in hosted.references for deployment in matches)
-        if matches and not has_current_reference:
-            _set_reference(matches[0], hosted.reference)
+        _update_renumbered_reference(hosted, deployments)
+
+
+def _reconcile_immutable_id(deployment: Deployment, hosted: HostedDeployment) -> None:
+    """Reconcile a stored deployment with the provider's entry that has the same reference (revision number)."""
+    if hosted.immutable_id == deployment.immutable_id:
+        return
+    if not deployment.immutable_id and _can_adopt(deployment, hosted):  # the same deployment, stored without its ID
+        deployment.immutable_id = hosted.immutable_id
+        deployment.save(update_fields=["immutable_id"])
+        link_deployment(deployment)  # to its release
+    else:  # the provider has reused the reference for another deployment
+        _free_reference(deployment)
+
+
+def _update_renumbered_reference(hosted: HostedDeployment, oldest_first: list[Deployment]) -> None:
+    """If the provider has renumbered a revision, give its new reference to the oldest deployment of that revision."""
+    matches = [deployment for deployment in oldest_first if deployment.immutable_id == hosted.immutable_id]
+    has_current_reference = any(deployment.reference in hosted.references for deployment in matches)
+    if matches and not has_current_reference:
+        _set_reference(matches[0], hosted.reference)
 
 
 def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deployment | None:
@@ -94,8 +102,8 @@ def get_identity_fields(
 ) -> IdentityFields:
     """Return the identifying model fields for storing the provider's entry `hosted` as a new deployment.
 
-    If its reference is already in use, the same revision ran a different image before, because its image tag has moved.
-    The new deployment then gets an unused reference, and a version with the digest appended.
+    If an image tag such as `latest` moves, one revision runs a second image. Its reference (the revision number) is
+    then already stored for the first image, so the new deployment needs a distinct reference and version.
     """
     fields: IdentityFields = {"immutable_id": hosted.immutable_id, "image_digest": hosted.image_digest}
     existing = environment.deployments.filter(reference__in=hosted.references)
@@ -105,7 +113,7 @@ def get_identity_fields(
 
     _, _, digest_hex = hosted.image_digest.rpartition(":")
     short_digest = digest_hex[:SUFFIX_LENGTH]
-    # A restart adds a new revision number. Prefer that, because it is the reference that CI would register.
+    # Restarting a workload gives it an additional revision number. Use the last unused one, as CI would.
     free_references = [reference for reference in hosted.references if reference not in used_references]
     if free_references:
         new_reference = free_references[-1]
@@ -120,16 +128,16 @@ def get_identity_fields(
 
 
 def free_reference_if_gone(environment: Environment, reference: str) -> None:
-    """Make `reference` available to a new deployment if the hosting provider no longer has the one that uses it.
+    """Release `reference` (such as a revision number) for reuse if the provider has deleted the deployment with it.
 
     The caller holds the environment's row lock.
     """
-    retained_ids = environment.host_report.get("identities")  # keyed by the immutable IDs that the provider still has
-    if not retained_ids:
+    ids_at_provider = environment.host_report.get("identities")  # the immutable IDs that the provider last listed
+    if not ids_at_provider:
         return
-    # A deployment without an immutable ID cannot be shown to be gone, so it keeps its reference.
-    holders = environment.deployments.filter(reference=reference).exclude(immutable_id__in=["", *retained_ids])
-    if deployment := holders.first():
+    # Without an immutable ID, there is no telling whether a deployment was deleted.
+    candidates = environment.deployments.filter(reference=reference).exclude(immutable_id="")
+    if deployment := candidates.exclude(immutable_id__in=list(ids_at_provider)).first():
         _free_reference(deployment)
 
 
@@ -144,24 +152,27 @@ def has_unique_suffix(deployment: Deployment) -> bool:
 
 
 def _can_adopt(deployment: Deployment, hosted: HostedDeployment) -> bool:
-    """Return True if a stored deployment without an immutable ID is the same as `hosted`, which has its reference.
+    """Return True if a stored deployment and the provider's entry with the same reference are the same deployment.
 
-    Providers can reuse references, such as revision numbers, so sharing one is not proof.
+    Providers can reuse a reference: revision numbers, for example, can restart at 1.
     """
-    if hosted.history_started_at and deployment.created_at < hosted.history_started_at:
-        # The row predates the provider's current numbering, so it matches only if CI registered this code just before.
-        is_recent = hosted.history_started_at - deployment.created_at < MAX_REGISTRATION_LEAD
+    is_registered_by_ci = not deployment.discovered
+    numbering_restarted_at = hosted.history_started_at
+    if numbering_restarted_at and deployment.created_at < numbering_restarted_at:
+        # The stored reference is from the old numbering, unless CI registered it just before creating the workload.
+        is_recent = numbering_restarted_at - deployment.created_at < MAX_REGISTRATION_LEAD
         has_same_commit = bool(hosted.commit) and deployment.commit.startswith(hosted.commit)
         has_same_code = has_same_commit or is_same_version(deployment.version, hosted.version)
-        return is_recent and has_same_code and not deployment.discovered
-    # Compare versions only for a deployment discovered by polling the provider, because CI may use any version name.
-    has_provider_version = deployment.discovered and deployment.version != deployment.reference
-    if has_provider_version and hosted.version:
-        # Ignore suffixes such as " (revision 3)".
-        stored_version, _, _ = deployment.version.partition(" ")
-        hosted_version, _, _ = hosted.version.partition(" ")
-        return stored_version == hosted_version
-    return True
+        return is_registered_by_ci and is_recent and has_same_code
+
+    # Otherwise, assume a match unless the version names can be compared and differ.
+    if is_registered_by_ci:  # CI may name versions differently from the provider
+        return True
+    if deployment.version == deployment.reference or not hosted.version:  # one side has no version name
+        return True
+    stored_version, _, _ = deployment.version.partition(" ")  # drop a suffix such as " (revision 3)"
+    hosted_version, _, _ = hosted.version.partition(" ")
+    return stored_version == hosted_version
 
 
 def _record_digest(deployment: Deployment, digest: str) -> None:

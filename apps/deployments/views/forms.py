@@ -124,13 +124,15 @@ class EditServiceForm(ServiceForm):
         ]
         super().__init__(data, initial=initial)
 
-        is_slug_omitted = self.is_bound and "slug" not in self.data  # by an older client
+        # Older clients do not send the slug, so accept a submission without that field.
+        is_slug_omitted = self.is_bound and "slug" not in self.data
         self.fields["slug"].required = not is_slug_omitted
         components_field = cast(NamesField, self.fields["parts"])
         components_field.known_names = {component.name for component in components}
 
     def update(self, service: Service) -> Service | None:
         """Update the service, or add the errors to the form and return None."""
+        # A dependency can refer to another service by its name or by any of its slugs.
         other_services = Service.objects.visible_to(self.person).exclude(pk=service.pk)
         services_by_name = {}
         for other_service in other_services:
@@ -252,7 +254,8 @@ class EditEnvironmentForm(EnvironmentForm):
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
         super().__init__(environment.organisation, data, initial=initial)
 
-        is_name_omitted = self.is_bound and "name" not in self.data  # by an older client
+        # Older clients do not send the name, so accept a submission without that field.
+        is_name_omitted = self.is_bound and "name" not in self.data
         self.fields["name"].required = not is_name_omitted
         self._add_requirement_field(environment)
 
@@ -274,7 +277,7 @@ class EditEnvironmentForm(EnvironmentForm):
 
     def update(self, environment: Environment, by: Person) -> Environment | None:
         """Update the environment, or add the errors to the form and return None."""
-        # An empty field removes the requirement, whereas an omitted one leaves it unchanged.
+        # Submitting this field empty removes the requirement. Omitting it keeps the current value.
         has_requirement_field = "requires_verification_in" in self.data
         verification_environment = self.cleaned_data.get("requires_verification_in")
         return call_with_form_errors(

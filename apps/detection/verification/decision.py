@@ -29,13 +29,13 @@ class IncidentContext:
 
     @property
     def may_explain_failure(self) -> bool:
-        """Whether a failure may come from an incident that began before the release.
-
-        This is ruled out if the previous release is known to have been healthy, or itself failed verification.
-        """
-        if not self.has_earlier_incident or self.follows_failed_release:
+        """Whether an incident that began before this release may be why it fails verification."""
+        if not self.has_earlier_incident:
             return False
-        return self.previous_was_failing is None or self.previous_was_failing
+        if self.follows_failed_release:  # a release that replaces a failed one is expected to fix the problem
+            return False
+        previous_was_healthy = self.previous_was_failing is False  # None means unknown
+        return not previous_was_healthy
 
     @property
     def has_unmeasured_incident(self) -> bool:
@@ -55,45 +55,48 @@ class Evidence:
 
 
 def decide(evidence: Evidence, now: datetime) -> Verification:
-    """Return the verdict at `now`, ignoring later samples. Before the window ends, only a clear failure is final."""
+    """Return the release's verdict from the samples up to `now`. It can fail early, but not pass early."""
     window = evidence.window
     incidents = evidence.incidents
     assessments = assess_sources(evidence, now)
     statuses = {assessment.status for assessment in assessments}
-    figures = " ".join(assessment.text for assessment in assessments)
+    details = " ".join(assessment.text for assessment in assessments)
     elapsed = format_duration(min(now, window.end) - window.start)
-    measured_other_release = Status.OTHER_VERSION in statuses
+    # If another version was serving traffic, the samples can neither fail nor pass this release.
+    measured_this_release = Status.OTHER_VERSION not in statuses
 
-    if Status.FAILED in statuses and not measured_other_release:
+    if measured_this_release and Status.FAILED in statuses:
         if incidents.may_explain_failure:
-            cause = "An incident began before this release, so the release may not be the cause."
-            return Verification(VerificationState.INCONCLUSIVE, f"{cause} {figures}")
-        return Verification(VerificationState.FAILED, f"Regression found after {elapsed}. {figures}")
+            reason = "An incident began before this release, so the release may not be the cause."
+            return Verification(VerificationState.INCONCLUSIVE, f"{reason} {details}")
+        return Verification(VerificationState.FAILED, f"Regression found after {elapsed}. {details}")
     if now < window.end:
         return Verification(VerificationState.PENDING, f"Observing for {format_duration(window.length)}.")
 
     if not assessments:
         reason = f"No samples were taken in {elapsed}. Check that a worker is running."
         return Verification(VerificationState.INCONCLUSIVE, reason)
-    is_in_doubt = Status.IN_DOUBT in statuses or measured_other_release
-    if Status.PASSED not in statuses or is_in_doubt:
-        return Verification(VerificationState.INCONCLUSIVE, f"Not enough evidence after {elapsed}. {figures}")
+    has_passed = measured_this_release and Status.PASSED in statuses and Status.IN_DOUBT not in statuses
+    if not has_passed:
+        return Verification(VerificationState.INCONCLUSIVE, f"Not enough evidence after {elapsed}. {details}")
     if incidents.has_unmeasured_incident:  # the samples may not reflect the problem behind the incident
-        cause = "An incident was open during the window. Resolve it to observe the release again."
-        return Verification(VerificationState.INCONCLUSIVE, f"{cause} {figures}")
-    return Verification(VerificationState.VERIFIED, f"No regression found in {elapsed}. {figures}")
+        reason = "An incident was open during the window. Resolve it to observe the release again."
+        return Verification(VerificationState.INCONCLUSIVE, f"{reason} {details}")
+    return Verification(VerificationState.VERIFIED, f"No regression found in {elapsed}. {details}")
 
 
 def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verification:
     """Return the verdict on a release that was replaced before its window ended."""
     elapsed = format_duration(max(replaced_at - evidence.window.start, timedelta()))
-    figures = [assessment.figures for assessment in assess_sources(evidence, replaced_at)]
+    measurement_texts = [
+        assessment.figures for assessment in assess_sources(evidence, replaced_at) if assessment.figures
+    ]
     summary = f"Replaced after {elapsed} of a {format_duration(evidence.window.length)} window."
-    return Verification(VerificationState.INCONCLUSIVE, " ".join(filter(None, [summary, *figures])))
+    return Verification(VerificationState.INCONCLUSIVE, " ".join([summary, *measurement_texts]))
 
 
 def assess_sources(evidence: Evidence, now: datetime) -> list[Assessment]:
-    """Assess each source that has samples, the public URL first."""
+    """Assess the release once per source of health samples, such as the public URL, against that source's baseline."""
     observed = [sample for sample in evidence.samples if not sample.is_baseline and sample.measured_at <= now]
     baseline = [sample for sample in evidence.samples if sample.is_baseline]
     sources = sorted({sample.source for sample in observed})

@@ -20,27 +20,32 @@ def build_url_check(invocation: Invocation) -> dict[str, object] | None:
 
     The URL must be public or under the environment's URL, so that the portal can reach it.
     """
-    is_direct_command = len(invocation.pipeline) == 1 and not invocation.wrapper  # no pipe, and not run through ssh
-    if not is_direct_command or invocation.is_conditional:
-        return None
-    # Ignore options such as `-sS` and `--fail`. With any other option, more than `curl URL` remains.
-    operands = [word for word in invocation.words if not OUTPUT_OPTION_RE.fullmatch(word)]
-    if len(operands) != 2:
-        return None
-    program, url = operands
-    if program != "curl":
+    url = _extract_curl_url(invocation)
+    if url is None:
         return None
 
-    # The URL may start with a placeholder for the environment's URL, such as `<public URL>`.
-    base_url = next((prefix for prefix in ENVIRONMENT_URLS if url.startswith(prefix)), "")
-    path = url.removeprefix(base_url)
-    redirects_output = ">" in invocation.text.replace(base_url, "")  # the placeholder's own ">" does not count
+    # Split "<public URL>/health" into the placeholder for the environment's URL and the path.
+    placeholder = next((prefix for prefix in ENVIRONMENT_URLS if url.startswith(prefix)), "")
+    path = url.removeprefix(placeholder)
+    redirects_output = ">" in invocation.text.replace(placeholder, "")  # the placeholder's own ">" does not count
     has_other_placeholder = BLANK_RE.search(path)
     if has_other_placeholder or redirects_output:
         return None
-    if base_url:
+    if placeholder:
         return {"path": path or "/", "within_seconds": CHECK_SECONDS}
     return {"url": url, "within_seconds": CHECK_SECONDS} if _is_public(url) else None
+
+
+def _extract_curl_url(invocation: Invocation) -> str | None:
+    """Return the URL if the command is just `curl URL`, apart from output options such as `-sS` and `--fail`."""
+    is_direct_command = len(invocation.pipeline) == 1 and not invocation.wrapper  # no pipe, and not run through ssh
+    if not is_direct_command or invocation.is_conditional:
+        return None
+    words = [word for word in invocation.words if not OUTPUT_OPTION_RE.fullmatch(word)]
+    if len(words) != 2:
+        return None
+    program, url = words
+    return url if program == "curl" else None
 
 
 def _is_public(url: str) -> bool:

@@ -72,10 +72,9 @@ class DatabaseClock:
         return self._earliest + timedelta(seconds=time.monotonic())
 
     def add_sample(self, database_time: datetime, sent_at: float) -> None:
-        """Refine the lower and upper bounds on the offset between the database clock and `time.monotonic()`.
+        """Narrow the range `_earliest` to `_latest`, which holds the database time at which `time.monotonic()` was 0.
 
-        Postgres read `database_time` at some point between `sent_at` (the query's monotonic start time) and now, so
-        subtracting each of those gives one bound.
+        `database_time` comes from a query sent at monotonic time `sent_at`, so Postgres read it between then and now.
         """
         earliest = database_time - timedelta(seconds=time.monotonic())
         latest = database_time - timedelta(seconds=sent_at)

@@ -44,6 +44,8 @@ def build_token_request(smtp_host: str, options: Mapping[str, str]) -> TokenRequ
                 "one."
             ),
         )
+
+    # The only other method is Microsoft 365.
     tld = "us" if smtp_host.lower().endswith(".office365.us") else "com"  # the US government cloud (GCC High)
     tenant = quote(options["tenant"], safe="")
     return TokenRequest(

@@ -23,10 +23,16 @@ def restore_snapshot(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, branch: Record, branches: list[Record]
 ) -> Outcome:
     """Restore a snapshot in two attempts: the first creates a branch from it, and the next swaps it in for `branch`."""
-    name_suffix = f"-from-{progress.get_step_suffix(attempt)}"
+    name_suffix = f"-from-{progress.get_step_suffix(attempt)}"  # ends the name of the branch from the first attempt
     if snapshot_branch := progress.find_by_name_suffix(branches, name_suffix):
         return _finalize_restore(access, attempt, branch, snapshot_branch)
+    return _create_snapshot_branch(access, call, attempt, branch)
 
+
+def _create_snapshot_branch(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, branch: Record
+) -> Outcome:
+    """Restore the requested snapshot into a new branch, which the next attempt swaps in for `branch`."""
     snapshots = read_restore_prerequisite(lambda: client.list_snapshots(access))
     name_or_id = call.parameters["snapshot"]
     if reasons := list_lookup_errors(snapshots, name_or_id):
@@ -106,12 +112,11 @@ def _finalize_restore(
         f"Neon is replacing {branch['name']} with the snapshot. The previous state is preserved as {preserved_name}."
     )
     operation = f"replace {branch['name']} with the snapshot"
-    # The response has no resource ID, so its list of operations confirms the change. `kept` is stored as evidence.
     return outcomes.classify_response(
         response,
         operation,
         API.extract_error_text(access, response),
         message,
-        expected_resource=("operations", ""),
-        kept=preserved_name,
+        expected_resource=("operations", ""),  # the response must contain "operations"; there is no ID to match
+        kept=preserved_name,  # records where the old state is in the outcome's evidence
     )

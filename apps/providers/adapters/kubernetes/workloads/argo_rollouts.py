@@ -72,7 +72,9 @@ def is_idle(rollout: Workload, replica_set_names: Iterable[str]) -> bool:
 def get_stall_reasons(rollout: Workload) -> dict[str, str]:
     """Return the controller's message, keyed by phase, if the release is paused or degraded."""
     phase = str(_get_status_field(rollout, "phase") or "")
-    if not rollout.is_observed or phase not in ("Paused", "Degraded"):
+    if not rollout.is_observed:  # the status is stale until the controller has seen the latest spec
+        return {}
+    if phase not in ("Paused", "Degraded"):
         return {}
     message = sanitise_text(_get_status_field(rollout, "message") or "no reason given")
     if phase == "Paused":
@@ -102,8 +104,9 @@ def abort(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) 
 
 def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) -> Outcome:
     """Resume the rollout and skip its steps, so the revision gets all traffic as soon as its pods are ready."""
-    warning = ""
-    if rollout.paused:
+    was_paused = rollout.paused
+    warning = ""  # set if resuming leaves `spec.paused` with the wrong Kubernetes field manager
+    if was_paused:
         operations: list[PatchOperation] = [
             _build_test_operation(rollout, "/metadata/uid"),
             {"op": "replace", "path": "/spec/paused", "value": False},
@@ -121,7 +124,7 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
     if not status_updates:
         return Outcome(OutcomeKind.SUCCEEDED, message)
     promote = partial(_patch_status, access, attempt, rollout, status_updates, message)
-    if rollout.paused:  # the request above resumed it, so a failure now is a partial change
+    if was_paused:  # if the promotion fails, the outcome must still report that the rollout was resumed
         return continue_after_change(f"Resumed {rollout.ref}.", promote)
     return promote()
 
@@ -129,6 +132,7 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
 def get_original_template(replica_set: Mapping[str, object]) -> Any:
     """Return a ReplicaSet's pod template without the metadata and anti-affinity that Argo Rollouts injects."""
     template = deepcopy(dig(replica_set, "spec", "template"))
+    # The annotation lists what was injected, such as {"labels": {"role": "canary"}}.
     ephemeral_metadata = json.loads(dig(replica_set, "metadata", "annotations", EPHEMERAL_METADATA_ANNOTATION) or "{}")
     for section, entries in ephemeral_metadata.items():
         section_values = dig(template, "metadata", section) or {}
