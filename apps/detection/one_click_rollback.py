@@ -52,6 +52,7 @@ def _filter_open_incidents(person: Person, environment: Environment) -> Incident
 
 def find_pending_rollback(deployment: Deployment) -> Rollback | None:
     """Return this deployment's unfinished rollback, ignoring one that has made its changes and is only monitoring."""
+    # A run's `previous` is the release that it replaces.
     runs = Rollback.objects.filter(environment=deployment.environment_id, previous=deployment, kind="rollback")
     unfinished_runs = runs.exclude(state__in=FINAL_STATES).order_by("-proposed_at")
     return next((run for run in unfinished_runs if not is_only_monitoring(run)), None)
@@ -87,7 +88,7 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
 
 @transaction.atomic
 def _open_incident(failure: VerificationFailure, environment: Environment, by: Person) -> Incident:
-    """Return the open incident or declare one, and name the failed deployment as its suspected cause if it has none."""
+    """Return the environment's open incident, or declare one. Blame the failed deployment if nothing is suspected."""
     lock_environment(environment)
     incident = _filter_open_incidents(by, environment).select_for_update(no_key=True).first()
     if incident is None:
@@ -105,9 +106,9 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
         return incident
 
     mark_affected_again(incident, environment, by=by)  # in case the environment was marked as recovered
-    duplicates_with_suspect = release_evidence.get_causes().filter(merged_into=incident, suspect__isnull=False)
-    if incident.suspect_id or duplicates_with_suspect.exists():
-        return incident  # do not replace a suspect named on this incident or on a duplicate merged into it
+    merged_incidents = release_evidence.get_causes().filter(merged_into=incident)
+    if incident.suspect_id or merged_incidents.filter(suspect__isnull=False).exists():
+        return incident  # keep the deployment that is already suspected
     return lifecycle.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
 
 
@@ -116,12 +117,15 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
     if stuck_upgrade := environment.stuck_upgrade:
         raise ApplicationError(f"The rollout of {stuck_upgrade.version} is stuck. Select the release to restore.")
     incident_in_environment = scope.focus_on(incident, environment)  # an incident can affect several environments
-    revision = select_for_release(incident_in_environment, deployment)  # the playbook revision to run
-    keeps_release = get_definition(revision).keeps_release  # the playbook does not switch to another release
-    target = deployment if keeps_release else resolve_failure_target(environment, incident, allow_unverified=True)
+    playbook_revision = select_for_release(incident_in_environment, deployment)
+    if get_definition(playbook_revision).keeps_release:  # the playbook recovers without switching releases
+        target = deployment
+    else:
+        target = resolve_failure_target(environment, incident, allow_unverified=True)
     proposal_input, draft = proposals.prepare(
-        incident, by=by, revision=revision, target=target, inputs={}, environment=environment
+        incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )
+
     with transaction.atomic():
         lock_environment(environment)  # a concurrent click may have finished planning first
         if pending_rollback := find_pending_rollback(deployment):

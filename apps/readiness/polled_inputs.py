@@ -71,15 +71,19 @@ def _compare_rows(row_ids: Sequence[UUID]) -> list[UUID]:
     comparisons = list(annotate_current_hash(unlocked).values_list("pk", "inputs_hash", "current_hash", named=True))
     unchanged_ids = [row.pk for row in comparisons if row.inputs_hash == row.current_hash]
     changed_ids = [row.pk for row in comparisons if row.inputs_hash != row.current_hash]
-    # Changed rows keep their old timestamp, so their result expires within five minutes even if the recheck is late.
+    # This timestamp keeps a readiness result valid. A changed row's result must expire even if its recheck is late.
     EnvironmentReadiness.objects.filter(pk__in=unchanged_ids).update(inputs_checked_at=Now())
+    return _request_urgent_rechecks(changed_ids)
 
+
+def _request_urgent_rechecks(row_ids: Sequence[UUID]) -> list[UUID]:
+    """Request an urgent recheck of the rows that have none pending, and return their IDs."""
     has_no_urgent_request = Q(first_requested_at=None) | Q(is_urgent=False)
-    unrequested = EnvironmentReadiness.objects.filter(has_no_urgent_request, pk__in=changed_ids)
-    unrequested_ids = list(unrequested.values_list("pk", flat=True))
-    if unrequested_ids:
-        rechecks.mark_requested(unrequested)
-    return unrequested_ids
+    rows = EnvironmentReadiness.objects.filter(has_no_urgent_request, pk__in=row_ids)
+    requested_ids = list(rows.values_list("pk", flat=True))
+    if requested_ids:
+        rechecks.mark_requested(rows)
+    return requested_ids
 
 
 def _build_hash() -> _JsonHash:
@@ -97,7 +101,7 @@ def _build_hash() -> _JsonHash:
     links = EnvironmentConnection.objects.filter(environment=OuterRef("environment")).order_by("role")
     facts = JSONObject(
         live=F("environment__live"),
-        desired=F("environment__desired"),
+        desired=F("environment__desired"),  # the release that is being rolled out
         # Comparing with "" tests that the text is not empty.
         is_stuck=GreaterThan(F("environment__stuck_reason"), ""),
         has_host_error=GreaterThan(KeyTextTransform("problem", "environment__host_report"), ""),

@@ -34,10 +34,14 @@ def main(arguments: list[str]) -> None:
     _, status = os.waitpid(child_pid, 0)
     if has_parent_exited(parent_fd):
         os.killpg(0, signal.SIGKILL)  # no one else is left to kill descendants that ignored SIGTERM
+    _exit_like_child(status)
+
+
+def _exit_like_child(status: int) -> None:
+    """Exit with the exit code in the child's wait status, or die from the signal that killed the child."""
     if not os.WIFSIGNALED(status):
         os._exit(os.waitstatus_to_exitcode(status))
 
-    # The command was killed, so die from the same signal.
     signal_number = os.WTERMSIG(status)
     if signal_number != signal.SIGKILL:  # the action of SIGKILL cannot be set
         signal.signal(signal_number, signal.SIG_DFL)

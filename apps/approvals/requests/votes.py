@@ -71,13 +71,13 @@ def store_vote(approval_request: ApprovalRequest, assignment: SlotAssignment, ba
     )
     approval_request.votes.add(recorded_vote, bulk=False)
     _record_vote(approval_request, recorded_vote, by, is_substitute=assignment.is_substitute)
-    if ballot.is_approval:
+    if ballot.is_approval:  # audit a voter who may be the requester or an earlier approver under a second account
         record_suspected_duplicates(approval_request, recorded_vote)
     return recorded_vote
 
 
 def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) -> SlotAssignment:
-    """Return the slot and role for the vote, or raise one of the errors listed in `vote_on_request`."""
+    """Return the slot (one required approval) that the vote fills, and the voter's role. Raise if they cannot vote."""
     require_known_decision(ballot.decision)
     if by.organisation_id == approval_request.organisation_id:  # an outsider is denied below and must not see the hash
         require_current_content(approval_request, ballot.content_hash)
@@ -135,7 +135,7 @@ def list_statements(terms: AcceptanceTerms) -> list[str]:
 
 
 def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
-    """Return True if the approver typed the expected service slug, or its other slug from before or after a rename."""
+    """Return True if the approver typed the expected service slug. A renamed service accepts any of its slugs."""
     expected_slug = terms.confirm
     if typed_slug == expected_slug.casefold():
         return True
@@ -149,7 +149,10 @@ def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
 
 
 def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], confirm: str) -> None:
-    """Raise InvalidInputError unless every loss and risk was accepted and any required service name was typed."""
+    """Raise InvalidInputError unless the approver accepted every data loss and risk, and confirmed the service name.
+
+    `terms.confirm` is the name to type, if one is required. `confirm` is what the approver typed.
+    """
     unaccepted = [statement for statement in list_statements(terms) if statement not in accepts]
     if unaccepted:
         first_unaccepted = unaccepted[0]
@@ -217,6 +220,6 @@ def run_granted_handler(approval_request: ApprovalRequest, by: Person | System) 
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers is None:
         raise ImproperlyConfigured(f"No handlers are registered for approval requests of kind {approval_request.kind}.")
-    if handlers.consumes_votes:
+    if handlers.consumes_votes:  # otherwise the action itself marks the votes as used
         consume_votes(approval_request)
     handlers.granted(approval_request, by)

@@ -80,25 +80,32 @@ def replay_group(
 
         approved_at = timestamp + timedelta(seconds=70)
         with backdated(approved_at):
-            for approver in _list_approvers(members[0], people):
+            for approver in _list_approvers(members[0], people):  # one ballot covers every member
                 commands.submit_ballot(group, Ballot("approve", group.plan_hash), by=approver)
 
-        next_stage_at = approved_at
+        stage_start = approved_at
         for number in range(1, len(stages) + 1):
-            stage_members = group.members.filter(group_stage=number).order_by("number")
-            end_times = [_replay_run(member, next_stage_at, "succeeded") for member in stage_members]
-            next_stage_at = max(end_times)
-            with backdated(next_stage_at):
-                coordinator.coordinate(group.pk)
+            stage_start = _replay_stage(group, number, stage_start)
+
+
+def _replay_stage(group: RollbackGroup, number: int, started_at: datetime) -> datetime:
+    """Record a successful run for each member of the stage, advance the group, and return when the stage ended."""
+    members = group.members.filter(group_stage=number).order_by("number")
+    end_times = [_replay_run(member, started_at, "succeeded") for member in members]
+    ended_at = max(end_times)
+    with backdated(ended_at):
+        coordinator.coordinate(group.pk)
+    return ended_at
 
 
 def _prepare(
     incident: Incident, environment: Environment, people: Mapping[str, Person], timestamp: datetime
 ) -> tuple[ProposalInput, PlanDraft]:
+    """Plan the on-call engineer's rollback of the environment, as of `timestamp`."""
     revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
     assert revision is not None
     with backdated(timestamp):
-        target = proposals.select_target(scope.focus_on(incident, environment), revision, None)
+        target = proposals.select_target(scope.focus_on(incident, environment), revision, None)  # the default release
         return proposals.prepare(
             incident,
             by=people["on-call-engineer"],
@@ -150,14 +157,15 @@ def _replay_run(run: Rollback, timestamp: datetime, result: RollbackResult) -> d
 
 def _replay_step(run: Rollback, step: Step, timestamp: datetime, result: RollbackResult) -> datetime:
     """Run one step from `timestamp`, and return when it ended."""
-    cause = _build_rejection(run, step) if result == "request_rejected" else None
+    rejection = _build_rejection(run, step) if result == "request_rejected" else None
     with backdated(timestamp):
         transition_step(step, StepState.RUNNING)
         _record(events.STEP_STARTED, run, position=step.position, name=step.name, provider=step.provider)
         if step.kind == "action":
-            _replay_attempt(run, step, timestamp, cause)
-    if cause:
-        failure = causes.describe(cause)
+            _replay_attempt(run, step, timestamp, rejection)
+
+    if rejection:
+        failure = causes.describe(rejection)
         seconds = 1.0
     elif step.kind == "check" and result == "check_failed":
         failure = "GET / returned 503, expected 200."
@@ -170,7 +178,7 @@ def _replay_step(run: Rollback, step: Step, timestamp: datetime, result: Rollbac
     ended_at = timestamp + timedelta(seconds=seconds)
     with backdated(ended_at):
         if failure:
-            transition_step(step, StepState.FAILED, message=failure, cause=cause)
+            transition_step(step, StepState.FAILED, message=failure, cause=rejection)
         else:
             _complete_step(run, step, ended_at)
         event_kind = events.STEP_FAILED if failure else events.STEP_SUCCEEDED
@@ -192,7 +200,7 @@ def _build_rejection(run: Rollback, step: Step) -> causes.Cause:
 
 def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: causes.Cause | None) -> None:
     """Record one provider request for the step: rejected if there is a failure `cause`, otherwise accepted."""
-    key = sha256(str(step.pk).encode()).hexdigest()
+    placeholder_hash = sha256(str(step.pk).encode()).hexdigest()  # no real request is sent
     attempt = Attempt.objects.create(
         organisation_id=run.organisation_id,
         rollback=run,
@@ -200,8 +208,8 @@ def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: cause
         position=step.position,
         number=1,
         fence=run.fence,
-        idempotency_key=key,
-        request_digest=key,
+        idempotency_key=placeholder_hash,
+        request_digest=placeholder_hash,
         intended_at=timestamp,
         send_before=timestamp,
         cause=cause,
@@ -223,9 +231,9 @@ def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
     elif step.action == "rollback":
         message = f"The public URL serves {run.target.version}."
         served_release.record_target_live(run)
-    else:
+    else:  # the action that moves sessions off the bad release
         message = f"{run.previous} no longer serves active sessions."
-    if step.kind == "action":
+    if step.kind == "action":  # "serving" is the last progress indicator, after "requested" and "accepted"
         step.indicators = {
             **step.indicators,
             "serving": {"state": "done", "text": message, "at": timestamp.isoformat()},
@@ -235,6 +243,7 @@ def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
 
 
 def _finish(run: Rollback, *, succeeded: bool) -> None:
+    """Move the run to its final state, and unschedule it so that no worker picks it up."""
     title = run.title
     if succeeded:
         transition_run(run, RollbackState.SUCCEEDED)

@@ -54,8 +54,7 @@ def push_files(
 ) -> list[Comparison]:
     """Save each changed playbook file as a draft and, with `options.publish`, publish it or submit it for review.
 
-    Returns one comparison per file, with its status and, in `latest`, the resulting revision. Locks are taken late and
-    only on playbooks that change, so that they do not delay a finishing run, which also updates its playbook's row.
+    Returns one comparison per file, with its status and resulting revision.
     Raises `ForbiddenError`, `PushRejectedError`, or any error of `lifecycle.publish`.
     """
     permissions.may_edit(by, by.organisation).raise_if_denied()
@@ -69,9 +68,9 @@ def push_files(
         if comparison.status != FileStatus.UNCHANGED or _needs_publication(comparison, options)
     ]
 
-    # The playbooks may have changed before they were locked, so compare and validate again.
+    # Lock late and only what changes, because a finishing run also updates its playbook's row.
     _lock_playbooks(pending, by)
-    refresh(pending, checkout, by=by)
+    refresh(pending, checkout, by=by)  # the playbooks may have changed before they were locked
     _validate(comparisons, options)
 
     for comparison in pending:
@@ -79,12 +78,18 @@ def push_files(
             _save(comparison, comparison.playbook, checkout, by)
     for comparison in pending:
         if comparison.latest and _needs_publication(comparison, options):
-            comparison.latest = _publish(comparison, comparison.latest, checkout, options, by)
-            comparison.external_draft = None  # a draft that was written outside this file is no longer waiting
-            if comparison.status == FileStatus.UNCHANGED:  # the text was already saved, so report the publication
-                is_published = comparison.latest.state == RevisionState.PUBLISHED
-                comparison.status = FileStatus.PUBLISHED if is_published else FileStatus.SUBMITTED
+            revision = _publish(comparison, comparison.latest, checkout, options, by)
+            _report_publication(comparison, revision)
     return comparisons
+
+
+def _report_publication(comparison: Comparison, revision: Revision) -> None:
+    """Update a file's push result after its draft was published or submitted for review."""
+    comparison.latest = revision
+    comparison.external_draft = None  # no draft written outside this file awaits publication any more
+    if comparison.status == FileStatus.UNCHANGED:  # the publication is the only change to report
+        is_published = revision.state == RevisionState.PUBLISHED
+        comparison.status = FileStatus.PUBLISHED if is_published else FileStatus.SUBMITTED
 
 
 def is_rejected(revision: Revision) -> bool:
@@ -100,8 +105,10 @@ def _needs_publication(comparison: Comparison, options: PushOptions) -> bool:
         return False
     if comparison.changes_text or latest is None:
         return True
-    # The text is unchanged. A draft that was written elsewhere is published only if the push names it.
-    if comparison.external_draft and comparison.slug not in options.draft_slugs:
+
+    # The file matches the latest revision. A draft written outside this file is published only on explicit request.
+    is_explicitly_requested = comparison.slug in options.draft_slugs
+    if comparison.external_draft and not is_explicitly_requested:
         return False
     if latest.state != RevisionState.DRAFT:
         return False
@@ -112,10 +119,8 @@ def _needs_publication(comparison: Comparison, options: PushOptions) -> bool:
 def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
     """Raise `PushRejectedError` for the first kind of problem that any file has."""
     publishing = [comparison for comparison in comparisons if _needs_publication(comparison, options)]
-    # A LINKED file only gets its location recorded, so its text does not change either.
-    changed = [
-        comparison for comparison in comparisons if comparison.status not in (FileStatus.UNCHANGED, FileStatus.LINKED)
-    ]
+    same_text_statuses = (FileStatus.UNCHANGED, FileStatus.LINKED)
+    changed = [comparison for comparison in comparisons if comparison.status not in same_text_statuses]
     if any(comparison.has_errors for comparison in publishing + changed):
         message = "Some files have errors. Nothing was changed."
         raise PushRejectedError(InvalidInputError(message, code="invalid_files"), comparisons)
@@ -126,16 +131,24 @@ def _validate(comparisons: Sequence[Comparison], options: PushOptions) -> None:
         message = f"No pushed file has the slug “{min(unknown_slugs)}”. Nothing was changed."
         raise PushRejectedError(InvalidInputError(message, code="unknown_reference"), comparisons)
 
+    _require_no_conflicts(comparisons, force=options.force)
+    _require_justified_warnings(publishing, options.justifications)
+
+
+def _require_no_conflicts(comparisons: Sequence[Comparison], *, force: bool) -> None:
     conflicts = [comparison.conflict for comparison in comparisons if comparison.conflict]
-    if options.force:  # overrides every conflict except a retired playbook
+    if force:  # overrides every conflict except a retired playbook
         conflicts = [conflict for conflict in conflicts if conflict.code == ConflictCode.RETIRED]
     if conflicts:
         message = "Some files conflict with the portal. Nothing was changed."
         raise PushRejectedError(ApplicationError(message, code="push_conflict"), comparisons)
 
+
+def _require_justified_warnings(comparisons: Sequence[Comparison], justifications: Justifications) -> None:
+    """Reject the push if any linter warning lacks a reason. The error lists only those files and warnings."""
     unjustified = []
-    for comparison in publishing:
-        if warnings := _list_unjustified(comparison, options.justifications):
+    for comparison in comparisons:
+        if warnings := _list_unjustified(comparison, justifications):
             unjustified.append(replace(comparison, findings=warnings))
     if unjustified:
         message = "Publishing needs a reason for each warning. Nothing was changed."
@@ -169,7 +182,7 @@ def _lock_playbooks(comparisons: Sequence[Comparison], by: Person) -> None:
 
 
 def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Person) -> None:
-    """Save the file's text if it is new, and record where it came from."""
+    """Save the file as a draft if its text changed, and link the playbook to its Git source. Updates `comparison`."""
     previous = comparison.latest
     if previous is None or comparison.changes_text:
         revision = _save_draft(comparison, playbook, by)
@@ -211,14 +224,17 @@ def _save_draft(comparison: Comparison, playbook: Playbook, by: Person) -> Revis
     last_push = sources.find_source(playbook)
     content = comparison.file.content
     if latest and latest.state == RevisionState.DRAFT:
-        is_own_unedited_push = False
-        if last_push and last_push.pushed_by_id == by.pk and latest.created_by_id == by.pk:
-            is_own_unedited_push = sources.is_same_text(latest.content, last_push.content)
-        if is_own_unedited_push and not comparison.conflict:
-            return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)
+        if _is_own_unedited_push(latest, last_push, by) and not comparison.conflict:
+            return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)  # `edits` is an optimistic lock
         open_requests = review.lock_open_requests(latest)
         review.withdraw(open_requests, by=by, reason="a newer draft was pushed")
     return lifecycle.create_draft(by.organisation, by=by, content=content)
+
+
+def _is_own_unedited_push(draft: Revision, last_push: GitSource | None, person: Person) -> bool:
+    if last_push is None or last_push.pushed_by_id != person.pk:
+        return False
+    return draft.created_by_id == person.pk and sources.is_same_text(draft.content, last_push.content)
 
 
 def _store_source(
@@ -245,21 +261,23 @@ def _store_source(
     return source
 
 
-def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, options: PushOptions, by: Person) -> Revision:
-    """Publish the draft or request its review.
+def _justify_transient_warnings(comparison: Comparison, draft: Revision, reasons: Justifications) -> Justifications:
+    """Return `reasons` plus a standard reason for each linter warning that the rest of the push will resolve.
 
-    Publishing needs a reason for each linter warning. Files are published one at a time, so a warning can be transient,
-    such as a fallback playbook that comes later in the same push. Those warnings get a standard reason.
+    Files are published one at a time, so a draft may, for example, refer to a fallback playbook in a later file.
     """
-    lasting_keys = {finding.key for finding in comparison.findings}  # linted as if every file were already published
-    transient_reasons = {
-        finding.key: SAME_PUSH_REASON
-        for finding in publication.lint_revision(draft).warnings
-        if finding.key not in lasting_keys
-    }
-    justifications = replace(
-        options.justifications, by_finding={**options.justifications.by_finding, **transient_reasons}
-    )
+    keys_after_push = {finding.key for finding in comparison.findings}  # linted as if every file were published
+    current_warnings = publication.lint_revision(draft).warnings
+    by_finding = dict(reasons.by_finding)
+    for warning in current_warnings:
+        if warning.key not in keys_after_push:
+            by_finding[warning.key] = SAME_PUSH_REASON
+    return replace(reasons, by_finding=by_finding)
+
+
+def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, options: PushOptions, by: Person) -> Revision:
+    """Publish the draft or request its review. Errors are re-raised with the file's path."""
+    justifications = _justify_transient_warnings(comparison, draft, options.justifications)
     commit = f" at {checkout.commit[: sources.SHORT_COMMIT_LENGTH]}" if checkout.commit else ""
     comment = options.comment or f"Pushed from {comparison.file.path}{commit}."
     try:

@@ -39,11 +39,11 @@ def register_keys(*, check_instance: bool = False) -> str:
     local = _get_local_fingerprints()
     stored, _ = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(local))
     _require_match(local, stored, check_instance=check_instance)
-    latest_key = next(iter(local.encryption_keys), None)
-    if latest_key and latest_key not in stored.encryption_keys:
+    active_key = next(iter(local.encryption_keys), None)  # both key lists start with the active key
+    if active_key and active_key not in stored.encryption_keys:
         # Compare-and-swap, so that a concurrent change by another process is not overwritten.
         unchanged_row = KnownKeys.objects.filter(pk=1, encryption_keys=stored.encryption_keys)
-        unchanged_row.update(encryption_keys=[latest_key, *stored.encryption_keys])
+        unchanged_row.update(encryption_keys=[active_key, *stored.encryption_keys])
     return str(stored.instance)
 
 

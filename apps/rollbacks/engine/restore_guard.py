@@ -90,34 +90,34 @@ class ConnectionGuard:
 def halt_if_restored() -> bool:
     """Halt all runs if the database is an older copy, such as a restored backup or a promoted standby.
 
-    A copy is detected by a changed Postgres cluster identity, or by anchors (audit log checkpoints on disk) that the
-    database lacks. If the anchors cannot be read, compares only the cluster, so that a broken disk blocks no rollback,
-    and returns False so that the caller tries again.
-
-    Idempotent and safe to run concurrently: the next worker repeats an interrupted call.
+    A copy has another Postgres cluster identity, or a gap: it lacks audit log checkpoints (anchors) that are on disk.
+    Returns False if the anchors are unreadable, so that the caller retries. Idempotent and safe to run concurrently.
     """
     cluster = _get_cluster_identity()
     stored, _ = DatabaseIdentity.objects.get_or_create(pk=1, defaults={"fingerprint": cluster})
-    # A fingerprint is the cluster identity, followed by a digest of the missing anchors (the gap) if there are any.
+    # The fingerprint is "<cluster>" or "<cluster><separator><digest of the gap>".
     previous_cluster, _, previous_gap = stored.fingerprint.partition(ANCHOR_GAP_SEPARATOR)
     try:
         anchor_gap = _hash_missing_anchors()
         anchors_checked = True
     except OSError:  # the anchor task and the `doctor` command report this
-        anchor_gap = previous_gap if cluster == previous_cluster else ""  # on the same cluster, assume no change
+        # A broken disk must not block rollbacks, so assume that the same cluster still has the same gap.
+        anchor_gap = previous_gap if cluster == previous_cluster else ""
         anchors_checked = False
 
     fingerprint = f"{cluster}{ANCHOR_GAP_SEPARATOR}{anchor_gap}" if anchor_gap else cluster
     if fingerprint != stored.fingerprint:
-        if anchor_gap or cluster != previous_cluster:  # otherwise an earlier gap has merely closed
+        is_copy = bool(anchor_gap) or cluster != previous_cluster  # False if an earlier gap has merely closed
+        if is_copy:
             _halt_all_runs(RESTORE_MESSAGE.format(before=stored.fingerprint, now=fingerprint))
         DatabaseIdentity.objects.filter(pk=1, fingerprint=stored.fingerprint).update(fingerprint=fingerprint)
     return anchors_checked
 
 
 def halt_as_copy(source: str) -> None:
-    """Halt all runs in a database known to be a copy, which a worker might not distinguish from the original."""
-    if not get_restore_freezes().exists():
+    """Halt all runs in a database known to be a copy. `source` describes its origin, for the freeze message."""
+    is_already_halted = get_restore_freezes().exists()
+    if not is_already_halted:
         # Storing `source` in place of the cluster's identity forces the mismatch that triggers the halt.
         DatabaseIdentity.objects.update_or_create(pk=1, defaults={"fingerprint": source})
         halt_if_restored()

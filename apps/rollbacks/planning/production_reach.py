@@ -9,7 +9,7 @@ from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError
 from apps.deployments.connection_roles import NOTIFICATION_ROLES, ROLES
 from apps.deployments.models import Environment
-from apps.deployments.production.account_usage import get_roles_reaching_production
+from apps.deployments.production.account_usage import AccountUse, get_roles_reaching_production
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -20,16 +20,16 @@ GENERIC_HTTP_PROVIDER = "http"  # can change anything, whatever its role
 
 
 def get_production_roles(environment: Environment) -> frozenset[str]:
-    """Return the connection roles through which a run in this environment acts on production.
+    """Return the connection roles, such as "hosting", through which a run in this environment acts on production.
 
-    In production, that is all of them. Elsewhere, it is each role that acts on an account or project that one of the
-    organisation's production environments uses or has used, or that shares an ambient credential with one.
+    Outside production, a role counts if it shares an account, project or ambient credential with production.
+    Accounts and projects that production used in the past count too.
     """
     return frozenset(ROLES if is_production(environment.kind) else get_roles_reaching_production(environment))
 
 
 def has_changing_step(steps: Iterable[StepSpec], roles: frozenset[str]) -> bool:
-    """Return True if a planned step makes a change through one of these roles."""
+    """Return True if a planned step makes a change through one of these connection roles, such as "hosting"."""
     return any(
         step["role"] in roles and _is_changing_action(step["role"], step["provider"], step["action"], step["risk"])
         for step in steps
@@ -54,9 +54,7 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
     positions_by_resource: dict[str, list[int]] = {}
     for role, production_use in get_roles_reaching_production(environment).items():
         changing_positions = [step["position"] for step in steps if has_changing_step([step], frozenset({role}))]
-        usage = "previously used" if production_use.is_past else "used"
-        credential = f" with the {production_use.shared_credential}" if production_use.shared_credential else ""
-        resource = f"resources{credential} {usage} by {production_use.environment}"
+        resource = _describe_shared_resources(production_use)
         positions_by_resource.setdefault(resource, []).extend(changing_positions)
 
     warnings = []
@@ -69,6 +67,12 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
                 f"{noun} {numbers} in {environment} {verb} {resource}, so this counts as a production change."
             )
     return warnings
+
+
+def _describe_shared_resources(production_use: AccountUse) -> str:
+    usage = "previously used" if production_use.is_past else "used"
+    credential = f" with the {production_use.shared_credential}" if production_use.shared_credential else ""
+    return f"resources{credential} {usage} by {production_use.environment}"
 
 
 def would_change(definition: Definition, catalogue: Catalogue, roles: frozenset[str]) -> bool:
@@ -91,11 +95,10 @@ def list_changing_steps(definition: Definition, catalogue: Catalogue) -> list[Ac
 
 
 def _is_changing_action(role: str, provider: str, action: str, risk: str) -> bool:
-    """Return True if the action changes a live system.
-
-    A safe action only copies or prepares, except for flag switches, which change what customers see.
-    """
+    """Return True if the action changes a live system."""
     # Notifications change nothing, but the generic HTTP provider can send any request, whatever its role.
     if role in NOTIFICATION_ROLES and provider != GENERIC_HTTP_PROVIDER:
         return False
-    return risk != Risk.SAFE or role == "flags" or action in FLAG_ACTIONS
+    if role == "flags" or action in FLAG_ACTIONS:
+        return True  # even a feature flag switch that is rated safe changes what customers see
+    return risk != Risk.SAFE  # other safe actions only copy or prepare

@@ -66,8 +66,9 @@ class Command(BaseCommand):
         if owner_alias == "owner":  # a separate role owns the schema, so the application role needs grants
             grant_privileges(owner_alias)
 
-        # Preload slow imports before the transactions below. Without an organisation, those record nothing.
-        if demo or Organisation.objects.exists():
+        # Do slow imports now, so that they do not hold the transactions below open.
+        has_organisation_to_set_up = demo or Organisation.objects.exists()
+        if has_organisation_to_set_up:
             warm_up()
         if single_node and known_keys.get_instance_name() != settings.INSTANCE:
             # The data directory was moved or copied. Freeze rollbacks: the original may be ahead, or still running.
@@ -140,8 +141,8 @@ def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
 def require_upgradable_schema(owner_alias: str) -> None:
     """Reject a database that has applied only some of the migrations that a squashed migration replaces.
 
-    This detects every schema from before the squash: each app has two squashed migrations that replace interleaved
-    migrations, so an old schema cannot fall exactly between them.
+    Every schema from before the squash is in that state, because each app's old migrations are interleaved between
+    its two squashed ones.
     """
     loader = MigrationLoader(connections[owner_alias], replace_migrations=False)
     for migration in loader.replacements.values():
