@@ -68,6 +68,12 @@ def _load_registered_names(environments: Sequence[Environment]) -> dict[UUID, se
     return names
 
 
+def _format_status_cells(row: Row) -> str:
+    """Join the text of the row's status cells. A file can have several status columns."""
+    status_cells = row.sources.get("status", ())
+    return ", ".join(excerpt(cell.text) for cell in status_cells if cell.text)
+
+
 def build_row_validator(import_request: ImportContext) -> RowParser:
     """Load the known environments and deployments, and return a function that validates one row."""
     environments = list_registrable_environments(import_request.by)
@@ -97,16 +103,14 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             "version": version,
             "reference": reference,
             "deployed_at": timestamp.value.astimezone(UTC),
-            "good": status.good,
+            "good": status.good,  # True is known good, False is known bad, None is not stated
             "flags": flags,
             **text_fields,
         }
 
-        raw_status_cells = row.sources.get("status", ())  # several of the file's columns can supply the status
-        status_texts = [excerpt(cell.text) for cell in raw_status_cells if cell.text]
         preview_details = {
             "read_as": f"{timestamp.value:%Y-%m-%d %H:%M} {timestamp.value.tzinfo}",  # how the date was interpreted
-            "status": ", ".join(status_texts),
+            "status": _format_status_cells(row),
             "good": GOOD_LABELS[status.good],
             "reference": cells.get("reference", ""),
             **text_fields,
@@ -199,8 +203,8 @@ def _match_environments(
 ) -> list[Environment]:
     """Return the environments that match a row's service and environment name, preferring active ones.
 
-    An empty `service` means the service of `default`, if there is one. `name` may be an environment's current or former
-    name, or its kind (such as "staging"); empty means production.
+    `name` is a current name, a former name or a kind (such as "staging"). If it is empty, production matches.
+    If `service` is empty, the service of `default` matches, or any service if there is no default.
     """
 
     def matches_service(environment: Environment) -> bool:
@@ -215,7 +219,7 @@ def _match_environments(
 
     matches = [candidate for candidate in environments if matches_service(candidate) and matches_name(candidate)]
     if service:
-        # Prefer matches by name. Otherwise, rows for an archived "staging" would go to an active one of that kind.
+        # Within a service, a name outranks a kind: rows for an archived "staging" must not go to another of that kind.
         name_matches = [environment for environment in matches if name in environment.known_names]
         matches = name_matches or matches
     active_matches = [environment for environment in matches if not environment.archived_at]

@@ -97,10 +97,11 @@ def list_metric_samples(
     metric = _get_metric_or_404(name)
     selection = _parse_selection(request, filters)
     target = get_effective_targets(request.organisation, selection.playbook)[metric.name]
-    case_rows = select_cases(selection, metric, target.value if filters.missed_target else None)
+    threshold = target.value if filters.missed_target else None  # if set, only samples that miss it are listed
+    samples = select_cases(selection, metric, threshold)
     return rest_api.paginate(
         request,
-        case_rows,
+        samples,
         order=export.get_case_ordering(metric),
         render=lambda row: MetricSampleResponse.from_case(export.build_case(row, metric, target)),
     )

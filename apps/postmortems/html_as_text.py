@@ -41,9 +41,8 @@ def _escape_lines(lines: Iterable[str]) -> Iterable[str]:
             yield _escape_outside_code_spans(line)
 
 
-def _escape_outside_code_spans(line: str) -> str:
-    """Escape the tags in a line, except inside code spans (delimited by backtick runs of equal length)."""
-    # Pair each backtick run with the next run of the same length, as start and end offsets of a possible span.
+def _pair_backticks(line: str) -> dict[int, int]:
+    """Map the start offset of each backtick run to the end offset of the next run of the same length."""
     span_ends: dict[int, int] = {}
     previous_starts: dict[str, int] = {}
     for match in BACKTICKS_RE.finditer(line):
@@ -51,7 +50,12 @@ def _escape_outside_code_spans(line: str) -> str:
         if backticks in previous_starts:
             span_ends[previous_starts[backticks]] = match.end()
         previous_starts[backticks] = match.start()
+    return span_ends
 
+
+def _escape_outside_code_spans(line: str) -> str:
+    """Escape the HTML tags in a line of Markdown, except inside `code spans`."""
+    span_ends = _pair_backticks(line)
     parts = []
     position = 0
     for start, end in sorted(span_ends.items()):

@@ -66,7 +66,7 @@ def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
             return incident_forms.build_note_form(context, interaction.shared_message)
         if len(text) > MAX_INPUT_LENGTH:
             raise InvalidInputError(f"The text must be at most {MAX_INPUT_LENGTH} characters. Nothing was changed.")
-        assert subcommand is not None
+        assert subcommand is not None  # an unknown subcommand got the help text above
         return subcommand.run(context)
     except ApplicationError as error:
         return Message(_append_typed_text(error.message, interaction))
@@ -81,7 +81,7 @@ def build_retry_message(text: str, interaction: ChatInteraction, *buttons: Butto
     """Return a message that repeats what the user typed, with a button that runs it again."""
     text = _append_typed_text(text, interaction)
     if len(interaction.arguments) > MAX_RETRY_LENGTH:
-        # The command is too long for a retry button. Any button would also truncate the text, so list plain links.
+        # The command does not fit in a retry button. A message with buttons would truncate it, so use plain links.
         link_lines = [f"{button.text}: {button.url}" for button in buttons]
         return Message("\n".join([text, *link_lines]))
     if not interaction.arguments:

@@ -35,25 +35,26 @@ def _notify_of_revision(maintenance_id: UUID) -> int:
 
     If the status page is not public, the edit is marked as notified and nothing is sent.
     """
-    unlocked = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
-    maintenance = unlocked.exclude(notified_revision=F("revision")).filter(pk=maintenance_id).first()
-    if maintenance is None:
+    windows = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
+    maintenance = windows.exclude(notified_revision=F("revision")).filter(pk=maintenance_id).first()
+    if maintenance is None:  # already notified, or locked by another transaction
         return 0
     Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
     if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
         return 0
+
     message = _build_message(maintenance)
     subject, text = message
-    key = f"{maintenance.pk}:{maintenance.revision}"
+    revision_key = f"{maintenance.pk}:{maintenance.revision}"
     queued_count = 0
     if connection := subscriptions.get_email_connection(maintenance.organisation):
-        queued_count += enqueue_batches(connection, message, list(_get_recipients(maintenance)), key)
+        subscribers = list(_get_recipients(maintenance))
+        queued_count += enqueue_batches(connection, message, subscribers, revision_key)
     for route in _list_routes(maintenance):
-        deduplication_key = f"maintenance:{key}:{route.pk}"
         queued_count += enqueue(
             route.connection,
             f"{subject}\n{text}",
-            reason=deduplication_key,
+            reason=f"maintenance:{revision_key}:{route.pk}",  # the deduplication key
             subject=subject,
             route=route,
             recipients=route.recipients,

@@ -24,10 +24,10 @@ SUBJECT_KINDS = {"environment", "deployment", "release"}
 
 @require_GET
 def service_stream(request: Request, slug: str) -> StreamingHttpResponse:
-    """Stream the page's fragments. The stream closes when the viewer's visibility changes."""
+    """Stream live HTML updates to the service page, until the viewer is deactivated or their access changes."""
     service = _get_service(request, slug)
     person_id = request.person.pk
-    audience = _get_audience(request.person)
+    audience = _get_audience(request.person)  # a key for the environments and releases that the viewer may see
 
     def is_allowed() -> bool:
         person = Person.objects.filter(pk=person_id, active=True).select_related("user").first()

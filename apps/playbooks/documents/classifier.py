@@ -53,31 +53,39 @@ class Entry:
         return self.blocks[0].block.first_line
 
 
+def _apply_correction(classified: ClassifiedBlock, correction: str) -> ClassifiedBlock:
+    """Return the block with the category that the author chose, if any. Headings are corrected with their section."""
+    if not correction or classified.block.kind is BlockKind.HEADING:
+        return classified
+    if correction in set(BlockCategory):
+        return replace(classified, category=BlockCategory(correction))
+    # Any other correction chooses manual or automated execution, which makes the block a step.
+    return replace(classified, category=BlockCategory.STEP)
+
+
 def classify_blocks(root: Section, index: ProcedureIndex, corrections: Mapping[int, str]) -> list[Entry]:
     """Group a document's blocks into entries, each of which is one step or one piece of explanatory text.
 
     `corrections` has the author's overrides by line: a category, or a choice of manual or automated execution.
     """
     entries: list[Entry] = []
-    last_step: Entry | None = None
-    for section, classified in _Classifier(index, corrections).classify(root):
-        correction = corrections.get(classified.block.first_line, "")
-        if correction and classified.block.kind is not BlockKind.HEADING:
-            # Choosing how to execute a block makes it a step.
-            category = BlockCategory(correction) if correction in set(BlockCategory) else BlockCategory.STEP
-            classified = replace(classified, category=category)
+    open_entry: Entry | None = None  # the entry that continuation (PART) blocks join
+    for section, detected in _Classifier(index, corrections).classify(root):
+        correction = corrections.get(detected.block.first_line, "")
+        classified = _apply_correction(detected, correction)
+        if classified.category is BlockCategory.PART:
+            if entries and correction == BlockCategory.PART:  # the author attached it to the preceding entry
+                entries[-1].blocks.append(classified)
+                continue
+            if open_entry:
+                open_entry.blocks.append(classified)
+                continue
 
-        # A PART block continues the last step or, if the author marked it so, whichever entry precedes it.
-        continued_entry = last_step
-        if entries and correction == BlockCategory.PART:
-            continued_entry = entries[-1]
-        if classified.category is BlockCategory.PART and continued_entry:
-            continued_entry.blocks.append(classified)
-            continue
-        entries.append(Entry(section, [classified]))
-        # If the author reclassified a step, its PART blocks must follow it and not join the previous step.
+        entry = Entry(section, [classified])
+        entries.append(entry)
+        # A corrected block may be a former step, whose continuation blocks must stay with it.
         if classified.category is BlockCategory.STEP or correction:
-            last_step = entries[-1]
+            open_entry = entry
     return entries
 
 
@@ -103,70 +111,89 @@ class _Classifier:
             else:
                 category = BlockCategory.HEADING
             yield section, _classify(section.heading, category, section)
+        for classified in self._classify_content(section, starts_procedure=starts_procedure, has_steps=has_steps):
+            yield section, classified
+        for child in section.sections:
+            yield from self.classify(child)
 
-        # While `expects_summary` is set, the calls below take the first plain paragraph as the playbook's summary.
-        # A summary can only come before the document's first steps, or directly under a procedure's heading.
+    def _classify_content(
+        self, section: Section, *, starts_procedure: bool, has_steps: bool
+    ) -> Iterator[ClassifiedBlock]:
+        """Classify the blocks directly under a section's heading.
+
+        While `expects_summary` is set, the next plain paragraph becomes the playbook's summary. It is set only before
+        the document's first steps, and directly under a procedure's heading.
+        """
         if starts_procedure:
             self.expects_summary = True
         elif has_steps:
             self.expects_summary = False
-        blocks = self._classify_steps(section) if has_steps else self._classify_guidance(section)
-        for classified in blocks:
-            yield section, classified
+        if has_steps:
+            yield from self._classify_steps(section)
+        else:
+            yield from self._classify_guidance(section)
         if starts_procedure:
             self.expects_summary = False
-
-        for child in section.sections:
-            yield from self.classify(child)
 
     def _is_single_step(self, section: Section) -> bool:
         """Return True if a section of a procedure becomes one step named by its heading, rather than several."""
         contains_procedure = section in self.index.containers
         if section.heading is None or contains_procedure:
             return False
-        if correction := self.corrections.get(section.line):  # the author's choice takes priority
-            return correction != BlockCategory.HEADING  # a plain heading only labels the steps below it
+        if author_category := self.corrections.get(section.line):  # a manual override for the heading
+            return author_category != BlockCategory.HEADING  # a plain heading only labels the steps below it
 
-        # Splitting would separate instructions from the choice or condition that governs them.
+        # Keep a choice (“Option A”, “Option B”) or a condition (“If …”) together with its instructions.
         subsections = [child for child in section.sections if child.role in STEP_ROLES]
         has_only_alternatives = bool(subsections) and subsections == section.alternatives
         if section.role is Role.ALTERNATIVE or has_only_alternatives or _is_conditional(section):
             return True
 
-        has_nested_instructions = any(child.has_instructions or child.is_numbered for child in subsections)
-        has_instructions = section.has_instructions or has_nested_instructions
-        is_numbered_step = section.role in (Role.STEPS, Role.SHARED) and section.is_numbered
-        if is_numbered_step and not has_instructions:
-            return True  # there is nothing to split: only a heading, or settings under subheadings
-        if not section.blocks and not subsections:
-            return False
+        if self._is_numbered_without_instructions(section, subsections):
+            return True
+        is_empty = not section.blocks and not subsections
+        return not is_empty and not self._has_several_steps(section, subsections)
 
+    @staticmethod
+    def _is_numbered_without_instructions(section: Section, subsections: list[Section]) -> bool:
+        """Return True for a numbered step heading with nothing under it that could be a separate step."""
+        has_nested_instructions = any(child.has_instructions or child.is_numbered for child in subsections)
+        if section.has_instructions or has_nested_instructions:
+            return False
+        return section.role in (Role.STEPS, Role.SHARED) and section.is_numbered
+
+    @staticmethod
+    def _has_several_steps(section: Section, subsections: list[Section]) -> bool:
+        """Return True if the section's subsections, or the instructions that it lists, are separate steps."""
         items_and_rows = [block for block in section.blocks if block.ordered or block.cells]
         listed_instructions = [block for block in items_and_rows if is_instruction(block)]
         has_list = len(listed_instructions) > 1
-        has_step_heading = section.is_step  # such as “Step 2”
-        if section.role is Role.STEPS and not has_step_heading:
-            return not subsections and not has_list
-        # Under a step heading, only numbered subsections are steps of their own.
-        has_substeps = any(child.is_numbered for child in subsections) if has_step_heading else bool(subsections)
-        lists_rollback_commands = has_list and bool(section.own_effects)
-        return not has_substeps and not lists_rollback_commands
+        has_rollback_commands = has_list and bool(section.own_effects)
+        if section.is_step:  # a heading such as “Step 2” announces one step, so splitting needs stronger evidence
+            return has_rollback_commands or any(child.is_numbered for child in subsections)
+        if subsections:
+            return True
+        # Any list in the procedure itself is split. Elsewhere, as under “Verification”, it needs rollback commands.
+        return has_list if section.role is Role.STEPS else has_rollback_commands
 
     def _classify_single_step(self, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
-        """Yield the blocks of a subtree as one step. Sibling alternatives share a step named “Choose one: …”."""
+        """Yield a section and its subsections as one step: a STEP block for the heading, then PART blocks.
+
+        Alternatives (“Option A”, “Option B”) share a step: the first starts and names it, and the others continue it.
+        """
         assert section.heading is not None
         assert section.parent is not None
         alternatives = section.parent.alternatives if section.role is Role.ALTERNATIVE else []
         is_later_alternative = bool(alternatives) and alternatives[0] is not section
-        continues_step = is_later_alternative or self.corrections.get(section.line) == BlockCategory.PART
-        category = BlockCategory.PART if continues_step else BlockCategory.STEP
+        is_merged_by_author = self.corrections.get(section.line) == BlockCategory.PART
+        category = BlockCategory.PART if is_later_alternative or is_merged_by_author else BlockCategory.STEP
         heading = _classify(section.heading, category, section)
 
         name = ""
         if len(alternatives) > 1 and not is_later_alternative:
             name = "Choose one: " + " or ".join(alternative.title for alternative in alternatives)
         yield section, replace(heading, name=name)
-        yield from self._classify_step_body(section, section)
+        yield from self._classify_step_body(section, section)  # the section is both the step and its content
 
     def _classify_step_body(self, step: Section, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
         """Yield `(owning section, block)` pairs that merge `section` and its subsections into `step`.
@@ -194,35 +221,41 @@ class _Classifier:
                 category = self._categorise_prose(block)
             classified = _classify(block, category, section, label)
             if category is BlockCategory.STEP and has_specific_title:
-                # Put the heading in the step's name, because it would otherwise be lost.
-                name = section.title
-                is_intro = block.is_paragraph and block is section.blocks[0]
-                if not is_intro:
-                    name += ": " + derive_step_name(_get_action(block))
-                classified = replace(classified, name=name)
+                classified = replace(classified, name=self._build_step_name(section, block))
             yield classified
+
+    @staticmethod
+    def _build_step_name(section: Section, block: Block) -> str:
+        """Name the step that starts at `block` after its section, whose title would otherwise be lost."""
+        is_opening_paragraph = block.is_paragraph and block is section.blocks[0]
+        if is_opening_paragraph:
+            return section.title
+        action_name = derive_step_name(_get_action(block))
+        return f"{section.title}: {action_name}"
 
     def _classify_guidance(self, section: Section) -> Iterator[ClassifiedBlock]:
         """Classify the blocks of a section without steps.
 
-        A caption in the text can switch between reasons to roll back (CRITERIA) and reasons not to (WHEN_NOT).
+        In a section about when to roll back (CRITERIA) or when not to (WHEN_NOT), a caption may name the opposite role.
+        That role then applies until the next caption.
         """
         role = section.role
         for block, label in _iter_labelled_blocks(section):
             if is_lead_in(block) and section.role in (Role.CRITERIA, Role.WHEN_NOT):
-                label_role = detect_role(label)
-                role = label_role if label_role in (Role.CRITERIA, Role.WHEN_NOT) else section.role
+                caption_role = detect_role(label)
+                role = caption_role if caption_role in (Role.CRITERIA, Role.WHEN_NOT) else section.role
             yield _classify(block, self._categorise_guidance(block, role), section, label)
 
     def _categorise_guidance(self, block: Block, role: Role) -> BlockCategory:
-        """Categorise a block of a section without steps, usually by the section's role."""
+        """Return the playbook part for a block of explanatory text. `role` is what its section is about."""
         if role is Role.EXCLUDED:
             return BlockCategory.OUT
+        # Background and grouping sections have no specific topic. Contents lists and decision tables can be anywhere.
         if role in (Role.BACKGROUND, Role.GROUP) or is_toc_entry(block) or _is_decision_row(block):
             return self._categorise_prose(block)
         has_action_column = any(ACTION_HEADER_RE.search(header) for header in block.headers)
         if role in (Role.CRITERIA, Role.WHEN_NOT) and has_action_column:
-            # These roles list when to roll back or not to, but each row here names its own action, which may differ.
+            # The section says when to roll back (or not to), but a row with its own action may say something else.
             return BlockCategory.BACKGROUND
         is_table_header = block.kind is BlockKind.HEAD
         return BlockCategory.HEADING if is_table_header else GUIDANCE_CATEGORIES[role]
@@ -242,7 +275,7 @@ class _Classifier:
             return BlockCategory.SUMMARY
         is_plain_paragraph = block.kind is BlockKind.TEXT and not block.group and not is_lead_in(block)
         first_line, _, _ = block.text.partition("\n")
-        if is_plain_paragraph and not FACT_RE.match(strip_markup(first_line)):
+        if is_plain_paragraph and not FACT_RE.match(strip_markup(first_line)):  # must not start with “Label: value”
             self.expects_summary = False
             return BlockCategory.SUMMARY
         return BlockCategory.BACKGROUND
@@ -252,6 +285,7 @@ class _StepSegmenter:
     """Decides which blocks of a section start a step and which continue one."""
 
     def __init__(self, section: Section, *, starts_procedure: bool) -> None:
+        """Prepare to split a section into steps. `starts_procedure` is True for a procedure's top-level section."""
         self.starts_procedure = starts_procedure
         # An instruction is a numbered item, a command block or a row of a table of steps.
         blocks_with_subsections = (block for part in section.body for block in part.blocks)
@@ -259,11 +293,13 @@ class _StepSegmenter:
         own_instructions = [block for block in section.blocks if is_instruction(block)]
         self.last_instruction = own_instructions[-1] if own_instructions else None
 
-        # A listing (table or code) or a paragraph may start the first step, unless it only introduces later steps.
+        # Without instructions, a listing (table or code) may start a step, unless it is an overview of the subsections.
         has_step_subsections = any(child.role in STEP_ROLES for child in section.sections)
         is_overview = starts_procedure and has_step_subsections
-        prose_is_introduction = starts_procedure and not all(block.is_paragraph for block in section.blocks)
         self.may_open_with_listing = self.is_prose_only and not is_overview
+
+        # A paragraph may start a step, unless it introduces subsections or the procedure's lists, tables or code.
+        prose_is_introduction = starts_procedure and not all(block.is_paragraph for block in section.blocks)
         self.may_open_with_prose = not has_step_subsections and not prose_is_introduction
 
         self.opener: Block | None = None  # the block that started the current step
@@ -274,35 +310,41 @@ class _StepSegmenter:
     def classify(self, block: Block, following: Block | None) -> BlockCategory | None:
         """Return the block's category: STEP starts a step, PART continues one, and None means outside any step."""
         is_table_header = block.kind is BlockKind.HEAD
-        group = block.group or block.first_line  # identifies its list, table or code block
-        if self.label_category and group == self.label_group:  # a label such as “When to use:” introduced it
+        # A list, table or code block under a label such as “When to use:” takes that label's category.
+        group_first_line = block.group or block.first_line
+        if self.label_category and group_first_line == self.label_group:
             return BlockCategory.HEADING if is_table_header else self.label_category
         if block.is_paragraph:
             return self._classify_paragraph(block, following)
         if is_table_header and is_step_table(block.headers):
             return BlockCategory.HEADING
+        return self._classify_non_paragraph(block)
 
+    def _classify_non_paragraph(self, block: Block) -> BlockCategory | None:
+        """Start or continue a step with a list item, table row or code block. None means outside any step."""
         # In a section without numbered items or command blocks, the bullets are the instructions.
         is_implied_instruction = self.is_prose_only and block.kind is BlockKind.ITEM and not is_toc_entry(block)
         if is_instruction(block) or is_implied_instruction:
             return self._classify_instruction(block)
         if _is_decision_row(block):  # a table that maps severities to actions holds rules, not steps
             return None
-        if self.opener:  # a step is open
+        if self.opener:  # a step is open, so the block continues it
             return BlockCategory.PART
 
-        if self.may_open_with_listing:  # for lack of instructions, any table or code may start the first step
-            if is_table_header:
+        if self.may_open_with_listing:  # the section has no instructions, so any table or code may start a step
+            if block.kind is BlockKind.HEAD:  # a table header
                 return BlockCategory.HEADING
             if block.kind in (BlockKind.CODE, BlockKind.ROW):
                 return self._open_step(block)
         return None
 
     def _classify_instruction(self, block: Block) -> BlockCategory:
-        """Add the instruction to the open step if it belongs there, otherwise start a new step."""
-        if self.opener is None:
+        """Return PART if the instruction continues the current step. Otherwise start a new step with it."""
+        step_first_block = self.opener
+        if step_first_block is None:
             return self._open_step(block)
-        if self.awaits_instruction or _belongs_to(block, self.opener):
+        # A step that has only its introduction so far takes the next instruction, whatever it is.
+        if self.awaits_instruction or _belongs_to(block, step_first_block):
             self.awaits_instruction = False
             return BlockCategory.PART
         return self._open_step(block)
@@ -318,7 +360,12 @@ class _StepSegmenter:
             return guidance_category
         if following is not None and is_instruction(following):
             return self._classify_introduction(block, following)
+        return self._classify_plain_paragraph(block, following, role)
 
+    def _classify_plain_paragraph(
+        self, block: Block, following: Block | None, role: Role | None
+    ) -> BlockCategory | None:
+        """Start or continue a step with a paragraph that no instruction follows. None means outside any step."""
         introduces_checks = role is Role.VERIFICATION and is_lead_in(block) and following is not None
         # In a section without numbered items or command blocks, a paragraph that mentions a command is a step.
         is_implied_instruction = self.is_prose_only and find_commands(block.text)
@@ -344,19 +391,19 @@ class _StepSegmenter:
             return BlockCategory.PART
 
         states_condition = CONDITIONAL_RE.search(block.text) or ALTERNATIVE_RE.match(block.text)
-        is_code_caption = is_lead_in(block) and introduces_code
-        is_list_caption = is_lead_in(block) and not introduces_code
-        precedes_first_step = self.starts_procedure and not has_open_step
-        if is_list_caption and not states_condition:
-            return BlockCategory.HEADING
-        if precedes_first_step and not is_code_caption:  # it is about the whole procedure
+        if is_lead_in(block):  # a caption such as “Then run:”
+            if introduces_code:
+                return self._open_step(block, awaits_instruction=True)
+            if not states_condition:
+                return BlockCategory.HEADING  # it only labels a list or table of steps
+        if self.starts_procedure and not has_open_step:  # text before the first step is about the whole procedure
             return BlockCategory.WHEN if states_condition else None
         return self._open_step(block, awaits_instruction=True)
 
     def _apply_label(self, block: Block, following: Block | None, role: Role | None) -> BlockCategory | None:
-        """Return the category for a guidance label such as “When to use:”, or None if the block is not one.
+        """Return the category of a paragraph labelled as guidance (“When to use:”), or None for an ordinary paragraph.
 
-        If the label introduces the following list, remember the category for that list's blocks.
+        `role` is what the label names. A label on its own also sets the category of the list that follows it.
         """
         if role is None or role not in GUIDANCE_CATEGORIES:
             return None
@@ -369,13 +416,13 @@ class _StepSegmenter:
         if following is None:
             return None
 
-        # The label must not turn the section's only instruction, or commands to run, into guidance.
+        # Ignore the label if it would leave the section without a step, or hide commands that someone must run.
         is_only_instruction = following is self.last_instruction and not is_inside_step
         has_commands_to_run = role is not Role.BACKGROUND and find_commands(following.text)
         if is_only_instruction or has_commands_to_run:
             return None
         self.label_category = category
-        self.label_group = following.group or following.first_line
+        self.label_group = following.group or following.first_line  # the list's first line, which identifies it
         return category
 
     def _open_step(self, block: Block, *, awaits_instruction: bool = False) -> BlockCategory:

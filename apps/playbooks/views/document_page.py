@@ -19,7 +19,7 @@ from apps.playbooks.documents.line_report import LineOutcome
 from apps.playbooks.models import Document
 from apps.playbooks.views.document_lines import build_line_rows
 from apps.playbooks.views.document_outline import ROLE_LABELS, build_outline_context
-from apps.playbooks.views.document_playbooks import build_playbooks_context, list_draft_rows, select_draft_row
+from apps.playbooks.views.document_playbooks import DraftRow, build_playbooks_context, list_draft_rows, select_draft_row
 
 MAX_SHOWN_QUESTIONS = 30
 
@@ -96,8 +96,17 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
     if state.tab is Tab.OUTLINE:
         context |= _build_questions_context(questions, outline)
         return context | build_outline_context(document, outline, focus_line=state.change)
+    return context | _build_playbooks_tab_context(document, outline, draft_rows, questions, state)
 
-    # The Playbooks tab shows one draft with its own questions. The question about the service applies to every draft.
+
+def _build_playbooks_tab_context(
+    document: Document,
+    outline: Outline,
+    draft_rows: list[DraftRow],
+    questions: Sequence[ImportQuestion],
+    state: PageState,
+) -> dict[str, object]:
+    """Return the context for the selected draft, with its own questions and the shared one about the service."""
     selected = select_draft_row(draft_rows, slug=state.draft)
     selected_slug = ""
     draft_questions = []
@@ -108,19 +117,23 @@ def build_page_context(document: Document, person: Person, state: PageState) -> 
             for question in questions
             if question.kind is QuestionKind.SERVICE or selected.key in question.draft_keys
         ]
-    context |= _build_questions_context(draft_questions, outline)
+    context = _build_questions_context(draft_questions, outline)
     context |= build_playbooks_context(document, outline, draft_rows, selected)
     context["state"] = PageState(state.tab, selected_slug)
     return context
 
 
-def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, object]:
-    """Return the importer's questions, in their original order. Over the limit, answered ones are cut first."""
+def _limit_questions(questions: Sequence[ImportQuestion]) -> list[ImportQuestion]:
+    """Return the questions that fit on the page, in their original order. Answered ones are dropped first."""
     open_first = sorted(questions, key=lambda question: question.answer is not None)
     shown_ids = {question.id for question in open_first[:MAX_SHOWN_QUESTIONS]}
     shown_ids.add(QuestionKind.SERVICE.value)  # the ID of the question about the service, which is always shown
-    shown_questions = [question for question in questions if question.id in shown_ids]
+    return [question for question in questions if question.id in shown_ids]
 
+
+def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outline) -> dict[str, object]:
+    """Return the template context for the questions that the importer asks about a document."""
+    shown_questions = _limit_questions(questions)
     section_lines = [section.line for section in outline.root.walk()]
     rows = []
     for question in shown_questions:

@@ -68,7 +68,7 @@ def _simulate(
 ) -> DryRunResponse:
     """Dry-run a playbook revision against the query's incident or, without one, in the query's environment.
 
-    `runs_custom_reads` also runs provider checks that come from a draft or an input, which a GET request must not do.
+    `runs_custom_reads` allows provider checks that a user defined in a draft or an input. GET requests pass False.
     """
     actor = rest_api.require_person(request)
     revision = get_revision_or_404(request, slug, number)

@@ -58,11 +58,12 @@ class SelfTestScheduler:
         return time.monotonic() - self._submitted_at if self._future and not self._future.done() else 0.0
 
     def submit_if_due(self) -> None:
-        """Submit the first self-test immediately, and the next one sooner after a failure. Runs no query."""
+        """Start a self-test on the first call, then at an interval that is shorter after a failure. Runs no query."""
         if self._future is not None:
             if not self._future.done() or self._future.cancelled():
                 return
-            interval = INTERVAL_SECONDS if self._future.result() else RETRY_SECONDS
+            last_test_passed = self._future.result()
+            interval = INTERVAL_SECONDS if last_test_passed else RETRY_SECONDS
             if time.monotonic() - self._submitted_at < interval:
                 return
         self._submitted_at = time.monotonic()
@@ -81,8 +82,9 @@ def run_self_test() -> bool:
         return _run_no_op()
     except Exception as error:
         log_database_error(logger, error, "The self-test")
-        if not is_connection_error(error):
-            _record_failure(WorkerStatus.DISK_FULL if isinstance(error.__cause__, DiskFull) else WorkerStatus.FAILED)
+        if not is_connection_error(error):  # recording the failure needs a database connection
+            is_disk_full = isinstance(error.__cause__, DiskFull)
+            _record_failure(WorkerStatus.DISK_FULL if is_disk_full else WorkerStatus.FAILED)
         return False
     finally:
         connections.close_all()
@@ -94,7 +96,10 @@ def has_stuck_run() -> bool:
 
 
 def _run_no_op() -> bool:
-    """Exercise a run's lease and write path on this worker's own row. Return False if the row cannot be leased."""
+    """Test that this worker can take a lease and write under it, using its own row in place of a rollback's.
+
+    Return False if the row is missing or cannot be leased.
+    """
     _check_run_tables()
     worker_row = Worker.objects.filter(owner=lease.get_owner_id())
     worker_id = worker_row.values_list("pk", flat=True).first()
@@ -109,7 +114,7 @@ def _run_no_op() -> bool:
             worker_row.update(self_test_padding=os.urandom(PADDING_BYTES))
             worker_row.update(self_test_padding=None, self_test_passed_at=Now(), self_test_failure="")
     finally:
-        lease.release(worker_lease, None)
+        lease.release(worker_lease, None)  # None: schedule no wake-up
     return True
 
 
@@ -133,8 +138,11 @@ def get_worker_status(worker: Worker, *, schema_epoch: int, now: datetime) -> Wo
     """Return the status of a live worker, given the database's schema epoch and clock."""
     if worker.schema_epoch != schema_epoch:
         return WorkerStatus.SCHEMA_EPOCH_MISMATCH
-    if worker.self_test_failure:  # a newer version may store a status that this one does not know
-        return next((status for status in WorkerStatus if status == worker.self_test_failure), WorkerStatus.FAILED)
+    if worker.self_test_failure:
+        try:
+            return WorkerStatus(worker.self_test_failure)
+        except ValueError:  # a newer version stored a status that this one does not know
+            return WorkerStatus.FAILED
     if now - (worker.self_test_passed_at or worker.started_at) > MAX_AGE:
         return WorkerStatus.STUCK
     return WorkerStatus.OK if worker.self_test_passed_at else WorkerStatus.STARTING

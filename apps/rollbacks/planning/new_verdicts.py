@@ -19,7 +19,8 @@ CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
 def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     """Return a message, by run ID, for each run whose target release was found faulty after planning.
 
-    The messages name no release or environment.
+    Faulty means that it caused an incident or has a verdict (known bad or rolled back); a verdict's message takes
+    priority. The messages name no release or environment.
     """
     runs = [run for run in runs if run.target_id != run.previous_id]  # only runs that switch to another deployment
     verdicts_by_release = get_release_verdicts(run.target.release_id for run in runs)
@@ -31,7 +32,7 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     for run in runs:
         verdicts = verdicts_by_release.get(run.target.release_id, []) if run.target.release_id else []
         kinds = {verdict.kind for verdict in verdicts if _applies(verdict, run)}
-        # "chosen_because" means that the target was already known to be faulty, and approvers saw the justification.
+        # A plan stores "chosen_because" (a justification) if the fault was already known, so the verdict is not new.
         if kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
@@ -52,21 +53,23 @@ def _filter_new_causes(runs: Sequence[Rollback]) -> list[Rollback]:
 
 
 def _is_cause_new(run: Rollback) -> bool:
-    """For a run whose target is now an incident's cause, return True if the plan did not yet say so."""
+    """Return True if the run's target, now blamed for an incident, was not yet blamed when the run was planned."""
     # If the release stays the same, the fault is in the configuration that the run replaces, not in the target.
     if run.target.has_same_release(run.previous):
         return False
+    # A plan records the target's status at that time as a finding code. Without one, there is nothing to compare.
     codes = {finding.get("code", "") for finding in run.plan.findings}
     has_recorded_target_status = any(f"{TARGET_FINDING_PREFIX}{status}" in codes for status in TargetStatus)
     return has_recorded_target_status and CAUSE_FINDING_CODE not in codes
 
 
 def _applies(verdict: Verdict, run: Rollback) -> bool:
-    """Return True if the verdict, that a release is known bad or was rolled back, counts against the run's target."""
+    """Return True if a verdict on the run's target release ("known bad" or "rolled back") counts against the run."""
     if not verdict.applies_to(run.environment_id):
         return False
     if verdict.kind == KNOWN_BAD or run.group_id is None:
         return True
-    # A rollback by another member of the run's group does not count, because both plans were approved together.
-    started_members = Rollback.objects.filter(group=run.group_id, first_call_at__isnull=False)
-    return not started_members.filter(target=verdict.deployment.rolled_back_to_id).exists()
+    # Runs in a group are approved together, so ignore a "rolled back" verdict that one of them caused.
+    started_group_runs = Rollback.objects.filter(group=run.group_id, first_call_at__isnull=False)
+    is_caused_by_group = started_group_runs.filter(target=verdict.deployment.rolled_back_to_id).exists()
+    return not is_caused_by_group

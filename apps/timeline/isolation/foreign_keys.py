@@ -22,7 +22,7 @@ class CachedColumnForeignKey(models.ForeignKey):
     """
 
     def get_col(self, alias: str, output_field: models.Field | None = None) -> Col:
-        """Return the column for the table aliased as `alias`."""
+        """Reuse one `Col` for the model's own table, because Django's first comparison of each new `Col` is slow."""
         if output_field is None and alias == self.model._meta.db_table:
             return self._cached_column
         return super().get_col(alias, output_field)

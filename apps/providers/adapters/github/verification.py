@@ -61,25 +61,23 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     path = f"/commits/{sha}/check-runs"
     runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list"))
 
-    # Each reading is a pair of "done" (passed) or "failed", and a line of text.
-    readings = [_build_reading(dig(status, "context"), dig(status, "state")) for status in statuses]
+    # Each check is a pair of "done" (passed) or "failed", and a description.
+    checks = [_build_reading(dig(status, "context"), dig(status, "state")) for status in statuses]
     for run in runs:
-        conclusion = dig(run, "conclusion") or dig(run, "status")
-        readings.append(_build_reading(dig(run, "name"), conclusion))
-    if not readings:
+        conclusion = dig(run, "conclusion") or dig(run, "status")  # an unfinished run has no conclusion
+        checks.append(_build_reading(dig(run, "name"), conclusion))
+    if not checks:
         return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
 
-    failures = [text for result, text in readings if result != "done"]
-    # GitHub lists at most 100 statuses, so check their combined state too. Without any, it stays "pending" forever.
+    failures = [description for result, description in checks if result == "failed"]
+    # Only the first 100 statuses were read, but the combined state covers all of them.
+    # GitHub reports it as "pending" for a commit that has no statuses.
     passing_states = ("success",) if statuses else ("success", "pending")
-    combined_state = dig(combined, "state")
-    if not failures and combined_state not in passing_states:
+    if not failures and dig(combined, "state") not in passing_states:
         failures.append("the combined status has not passed")
     passed = not failures
-    summary = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(
-        passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(readings), is_transient=not passed
-    )
+    summary = "; ".join(failures) or f"all {len(checks)} passed"
+    return CheckResult(passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(checks), is_transient=not passed)
 
 
 def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:

@@ -25,10 +25,10 @@ def is_approval_required(response: Response, error_text: str) -> bool:
 
 
 def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: str, kind: str) -> str:
-    """Create an approval request for the instruction unless one is open. Return a message describing its status."""
+    """Request approval for a flag change of this `kind`, unless a request is open. Return a status message."""
     status_text = describe_open_request(access, flag, kind)
-    if status_text != NONE_OPEN_MESSAGE:  # a request is open, or the lookup failed
-        return status_text
+    if status_text != NONE_OPEN_MESSAGE:
+        return status_text  # describes the open request, or is empty if the lookup failed
     body = {"description": attempt.reason, "instructions": [{"kind": kind}]}
     try:
         response = API.mutate(
@@ -38,7 +38,7 @@ def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: st
             return f"The portal requested approval in LaunchDarkly. {_describe_request(response.json())}"
     except ProviderError:
         pass  # best effort: the caller still reports that the flag change needs approval
-    return status_text
+    return NONE_OPEN_MESSAGE
 
 
 def describe_open_request(access: ConnectionConfig, flag: str, instruction_kind: str) -> str:

@@ -48,9 +48,9 @@ class _DeletionAbortedError(Exception):
 
 
 def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: str) -> Outcome:
-    """Delete every key with the prefix, repeating until a pass finds nothing, for at most three passes.
+    """Delete every key with the prefix, rescanning up to MAX_PASSES times because a live cache keeps gaining keys.
 
-    A cache in use keeps gaining keys. If no pass comes up empty, it is enough that the last found fewer than the first.
+    Succeeds if a pass finds no keys, or if the last pass finds fewer than the first.
     """
     deadline = time.monotonic() + attempt.deadline_seconds * WORK_TIME_FRACTION
     deleted_per_pass: list[int] = []
@@ -110,7 +110,7 @@ def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[s
     """Delete the keys and return how many existed. Raises _DeletionAbortedError."""
     response = run_write_command(access, attempt, "UNLINK", *keys)
     if response.status == 400 and "unknown command" in API.extract_error_text(access, response).lower():
-        response = run_write_command(access, attempt, "DEL", *keys)  # the unknown command had no effect
+        response = run_write_command(access, attempt, "DEL", *keys)  # the server does not support UNLINK
     if not response.ok:
         raise _DeletionAbortedError(_classify_error(access, response, f"delete {len(keys)} keys"))
     try:
@@ -150,9 +150,9 @@ def _add_progress(outcome: Outcome, prefix: str, count: int) -> Outcome:
 
 
 def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
-    """Return the outcome of a deletion that `error` stopped between requests, after `count` keys were deleted.
+    """Return the outcome of a deletion that failed with `error` after deleting `count` keys.
 
-    No write has an unknown result, so it is safe to retry, unless access was denied from the start.
+    No write was in flight, so a retry is safe. Only an access error before the first deletion is permanent.
     """
     if count == 0:
         text = f"{error} No keys were deleted."
@@ -162,6 +162,7 @@ def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) ->
         return Outcome(kind, text, retryable=True, cause=error.cause)
 
     if isinstance(error, NotSentError):
-        return _add_progress(not_sent_outcome(error), prefix, count)
-    outcome = Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True, cause=error.cause, partial=True)
+        outcome = not_sent_outcome(error)
+    else:
+        outcome = Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True, cause=error.cause, partial=True)
     return _add_progress(outcome, prefix, count)
