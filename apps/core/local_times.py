@@ -33,8 +33,8 @@ def resolve_local_time(
 ) -> ResolvedTime:
     """Return the UTC instant of a local time.
 
-    An ambiguous time resolves to the latest occurrence that is not in the future or, with `prefer_future`, to the first
-    that is not in the past. A nonexistent time is shifted forward by the length of the DST gap.
+    A time that occurs twice because of DST resolves to its most recent occurrence or, with `prefer_future`, to its next
+    one. A nonexistent time is shifted forward by the length of the DST gap.
     """
     first_occurrence = naive_time.replace(tzinfo=zone, fold=0).astimezone(UTC)
     second_occurrence = naive_time.replace(tzinfo=zone, fold=1).astimezone(UTC)
@@ -48,7 +48,10 @@ def resolve_local_time(
         )
     if first_occurrence == second_occurrence:
         return ResolvedTime(first_occurrence, "")
-    use_second = first_occurrence < now if prefer_future else second_occurrence <= now
+
+    has_first_passed = first_occurrence < now
+    has_second_passed = second_occurrence <= now
+    use_second = has_first_passed if prefer_future else has_second_passed
     resolved = second_occurrence if use_second else first_occurrence
     ordinal = "second" if use_second else "first"
     return ResolvedTime(

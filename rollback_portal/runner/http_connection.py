@@ -92,16 +92,11 @@ class Connection:
         stream.send(self._build_head(request) + request.body)
         with http.client.HTTPResponse(stream, method=request.method) as response:  # type: ignore[arg-type]  # it only calls makefile()
             response.begin()
-            # http.client raises no error if the headers or a Content-Length body are cut short, so check both.
-            # Reaching the end of the stream while reading the headers means that they were truncated.
-            is_interim_response = response.status < 200
-            if stream.is_at_end or is_interim_response:
+            has_truncated_headers = stream.is_at_end  # http.client raises no error for this
+            is_interim_response = response.status < 200  # the final headers have not been read
+            if has_truncated_headers or is_interim_response:
                 raise http.client.HTTPException("incomplete headers")
-            body = response.read(request.max_response_bytes + 1)  # the extra byte reveals an oversized body
-            is_oversized = len(body) > request.max_response_bytes
-            has_unread_bytes = bool(response.length)  # the part of Content-Length that has not been read
-            if has_unread_bytes and not is_oversized:
-                raise http.client.HTTPException("incomplete body")
+            body = self._read_body(response, request.max_response_bytes)
 
         headers = {}
         for name in response.headers:
@@ -109,6 +104,17 @@ class Connection:
             headers[name.lower()] = ", ".join(map(str, values))
         total_seconds = self.connect_seconds + time.monotonic() - started_at
         return RoutedResponse(response.status, headers, body, total_seconds)
+
+    @staticmethod
+    def _read_body(response: http.client.HTTPResponse, max_bytes: int) -> bytes:
+        """Read at most `max_bytes` + 1 bytes. The extra byte lets the caller detect an oversized body."""
+        body = response.read(max_bytes + 1)
+        is_oversized = len(body) > max_bytes
+        # http.client raises no error if the body is shorter than its Content-Length.
+        unread_byte_count = response.length
+        if unread_byte_count and not is_oversized:
+            raise http.client.HTTPException("incomplete body")
+        return body
 
     def _build_head(self, request: RoutedRequest) -> bytes:
         headers = {"Host": self.url.host_header, **request.headers, "Connection": "close"}

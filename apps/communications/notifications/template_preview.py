@@ -101,8 +101,8 @@ class TemplateRenderer:
 
     def _render_chat(self, update: Update) -> Iterator[Rendering]:
         """Yield a preview for the chat notification rules, and one for the channel that the template names, if any."""
-        # With neither rules nor a channel, the rules preview explains that nothing would be sent.
-        if self._list_routes(update, "chat") or not update.channel:
+        has_rules = bool(self._list_routes(update, "chat"))
+        if has_rules or not update.channel:  # with no destination at all, this preview says that nothing is sent
             yield self._render_for_rules(update, "chat")
         if not update.channel:
             return
@@ -117,12 +117,14 @@ class TemplateRenderer:
 
     def _render_email(self, update: Update) -> Iterator[Rendering]:
         """Yield a preview of the email that notification rules send, then of the one that subscribers receive."""
-        # Internal updates have no subscribers, so they always get the rules preview, if only to say that none is sent.
-        if self._list_routes(update, "mail") or update.audience == Visibility.INTERNAL:
+        is_internal = update.audience == Visibility.INTERNAL
+        # Internal updates have no subscribers. If they have no rules either, this preview says that nothing is sent.
+        if self._list_routes(update, "mail") or is_internal:
             yield self._render_for_rules(update, "mail")
-        if update.audience == Visibility.INTERNAL:
-            return
+        if not is_internal:
+            yield self._render_subscriber_email(update)
 
+    def _render_subscriber_email(self, update: Update) -> Rendering:
         if update.audience == Visibility.PUBLIC:
             page_path = reverse("communications:public", args=[self.organisation.slug])
             subscribed_to = "the status page"
@@ -131,13 +133,14 @@ class TemplateRenderer:
             subscribed_to = "the incident, but not of the public status page"
         subject, text = build_update_email(update, settings.BASE_URL + page_path)
 
-        if self.status_page.mail_id:
+        has_email_connection = bool(self.status_page.mail_id)
+        if has_email_connection:
             delivery = Delivery.ENABLED
             note = f"Sent to subscribers of {subscribed_to}, with an unsubscribe link."
         else:
             delivery = Delivery.NOT_CONFIGURED
             note = "The status page has no email connection for subscribers."
-        yield Rendering(
+        return Rendering(
             Channel.EMAIL, "Email to subscribers", delivery, note, sanitise_subject(subject), sanitise_body(text)
         )
 
@@ -160,6 +163,8 @@ class TemplateRenderer:
         elif not self.status_page.open:
             delivery = Delivery.NOT_CONFIGURED
             note = "The status page is not public. Stakeholders still see the update."
+
+        # Build the page's entries as if the incident had opened with this update and were still open.
         entries = list_entries(update.incident, [update], [OpenPeriod(update.created_at)])
         latest_entry = entries[0]
         return Rendering(
@@ -207,7 +212,7 @@ class TemplateRenderer:
         )
 
     def _iter_notes(self, message: Message, update: Update) -> Iterator[str]:
-        """Yield what the renderings do not show: missing values, mentions, and fields that have no effect."""
+        """Yield notes on missing values, mentions and ignored fields. `update` is the template `message`, filled in."""
         for name in find_placeholders(update.text):
             yield f"[[{name}]] has no value. The sender must replace it before posting."
         if update.audience == Visibility.INTERNAL:

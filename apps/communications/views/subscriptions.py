@@ -106,7 +106,7 @@ def _handle_subscribe_form(
     return_url = shared_links.get_url(link) if link else reverse("communications:public", args=[organisation.slug])
     context: dict[str, object] = {
         "organisation_name": organisation.name,
-        "feed_slug": None if link else organisation.slug,
+        "feed_slug": None if link else organisation.slug,  # share link visitors are not offered the public feed
         "form": form,
         "return_url": return_url,
         "incident": incident,

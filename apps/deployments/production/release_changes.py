@@ -95,21 +95,29 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     if previous == deployment:
         return _confirm_live_release(environment, sighting)
 
-    # If a portal run made the switch, attribute it to that run. A rollback pins the environment, which blocks other
-    # releases from being deployed, and a roll-forward unpins it. Undoing either does the opposite.
     cause = find_cause(environment, deployment)
-    run = cause.rollback
-    if run and cause.is_undo:
-        return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
-    if run and cause.is_target and not sighting.has_problem:
-        # If the run's target is already live, another deployment of it is not a second switch by the run.
-        is_copy_of_target = run.target_id != deployment.pk and run.target_id == environment.live_id
-        if not is_copy_of_target:
-            return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+    if run := cause.rollback:  # a portal run may have made the switch
+        # A rollback pins the environment, which blocks other releases, and a roll-forward unpins it.
+        run_pins = run.kind == "rollback"
+        if cause.is_undo:
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=not run_pins, rollback=run)
+        # A redeployment of the run's target, once that is live, is not a second switch by the run.
+        is_redeployment = run.target_id != deployment.pk and run.target_id == environment.live_id
+        is_healthy_target = cause.is_target and not sighting.has_problem
+        if is_healthy_target and not is_redeployment:
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=run_pins, rollback=run)
 
     if previous:
         _update_rolled_back_marks(environment, previous, sighting, cause)
+    _set_observed_live(environment, previous, sighting, cause)
+    return environment
 
+
+def _set_observed_live(
+    environment: Environment, previous: Deployment | None, sighting: Sighting, cause: ReleaseCause
+) -> None:
+    """Make the reported deployment live, and write an audit event unless it is the same release as `previous`."""
+    deployment = sighting.deployment
     # A first report shows what was already live, rather than a change that has just happened.
     had_indirect_source = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
     is_first_host_report = sighting.source == SOURCE_HOST and had_indirect_source
@@ -119,13 +127,12 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     )
     if previous is None or not _is_same_release_again(previous, deployment, is_first_report=is_first_report):
         _record_change(sighting, previous, cause)
-    return environment
 
 
 def _update_rolled_back_marks(
     environment: Environment, previous: Deployment, sighting: Sighting, cause: ReleaseCause
 ) -> None:
-    """Update which deployments are marked as rolled back, now that the sighted deployment has replaced `previous`."""
+    """Update which deployments are marked as rolled back, after `sighting.deployment` replaced `previous` as live."""
     building_run = cause.builder  # a portal run whose merge or build may have produced the new deployment
     if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
         mark_rolled_back_by_run(previous, sighting.deployment, building_run)
@@ -138,11 +145,7 @@ def _update_rolled_back_marks(
 
 
 def record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
-    """Handle a rollout that the hosting provider, `host`, has abandoned while `live` keeps serving.
-
-    If a portal run switched back to `live`, attribute the change to it. If no run is involved and the rollout was a
-    stuck upgrade, someone undid it at the provider, so mark it as rolled back.
-    """
+    """Record who undid a rollout that has stopped while `live` keeps serving. `host` names the hosting provider."""
     desired = environment.desired  # the deployment that was rolling out
     if desired is None or desired == live:
         return environment
@@ -150,8 +153,10 @@ def record_undone_rollout(environment: Environment, live: Deployment, host: str)
     if run:
         has_undone_rollout = run.previous_id == desired.pk and run.target_id == live.pk
         if has_undone_rollout:
-            return record_went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+            blocks_other_releases = run.kind == "rollback"
+            return record_went_live(environment, live, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
     elif environment.stuck_upgrade and _is_later_release(desired, live):
+        # No portal run was involved, so someone undid the stuck upgrade at the provider.
         mark_rolled_back(desired, live, by=f"someone in {host}")
     return environment
 
@@ -170,28 +175,30 @@ def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployme
     Many hosting providers do not report commits, so the rebuild looks like a new release until CI registers its commit.
     The caller holds the environment's lock.
     """
-    if environment.live_id != deployment.pk or environment.live_source != SOURCE_HOST:
+    is_reported_live_by_host = environment.live_id == deployment.pk and environment.live_source == SOURCE_HOST
+    if not is_reported_live_by_host:
         return
-    last_period = environment.live_periods.exclude(ended_at=None).order_by("-ended_at", "-started_at").first()
-    if last_period is None:
+    previous_period = environment.live_periods.exclude(ended_at=None).order_by("-ended_at", "-started_at").first()
+    if previous_period is None:
         return
     was_live_before = deployment.live_periods.count() > 1
     if was_live_before:  # a rebuild is a new deployment, so it is live for the first time
         return
-    previous = last_period.deployment
-    if previous.rolled_back_to_id == deployment.pk:  # already marked, and perhaps cleared since
+    previous = previous_period.deployment
+    if previous.rolled_back_to_id == deployment.pk:  # this rollback was already detected
         return
+
     original = live_history.find_original(deployment)  # an earlier deployment of the same code
     if original and live_history.is_ahead_of(previous, original):
-        host = environment.host_report.get("host")  # changing the hosting connection can clear the report
+        host = environment.host_report.get("host")  # the provider's name; may be missing after a connection change
         actor_label = f"someone in {host}" if host else "someone"
         mark_rolled_back(previous, deployment, by=actor_label, restored=original)
 
 
 def apply_registered_change(environment: Environment, deployment: Deployment) -> None:
-    """Update the rolled-back marks before a deployment counts as live because it was registered.
+    """Update which deployments are marked as rolled back, just before a deployment registered by CI becomes live.
 
-    Registering an earlier release again is a rollback by the pipeline. The caller holds the environment's lock.
+    If it restores an earlier release, the pipeline has rolled back. The caller holds the environment's lock.
     """
     previous = environment.live
     assert previous is not None
@@ -202,45 +209,48 @@ def apply_registered_change(environment: Environment, deployment: Deployment) ->
 
 
 def _confirm_live_release(environment: Environment, sighting: Sighting) -> Environment:
-    """Record that the deployment that is already live was seen again.
-
-    If it has just become healthy while a run is waiting to switch to it, also record that the run's switch took effect.
-    """
+    """Record that a source reported the live deployment again, and complete a run's switch to it once it is healthy."""
     environment.live_source = sighting.source
     # Prefer the request time: a slow response would otherwise make a report that was requested later look outdated.
     environment.live_seen_at = sighting.requested_at or sighting.observed_at
     environment.save(update_fields=["live_source", "live_seen_at"])
     is_rollout_in_progress = sighting.desired is not None
-    if not sighting.has_recovered or is_rollout_in_progress:
-        return environment
+    if sighting.has_recovered and not is_rollout_in_progress:
+        return _record_pending_switch(environment, sighting.deployment)
+    return environment
 
-    cause = find_cause(environment, sighting.deployment)
+
+def _record_pending_switch(environment: Environment, deployment: Deployment) -> Environment:
+    """If a portal run is waiting for its switch to `deployment` to take effect, record that it has."""
+    cause = find_cause(environment, deployment)
     run = cause.rollback
     is_switch_pending = cause.is_target and not cause.is_switch_done
     if run is None or not is_switch_pending:
         return environment
-    return record_went_live(environment, sighting.deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+    blocks_other_releases = run.kind == "rollback"
+    return record_went_live(environment, deployment, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
 
 
 def _apply_external_change(environment: Environment, previous: Deployment, sighting: Sighting) -> None:
     """Update which deployments are marked as rolled back, after the live release was changed outside the portal.
 
-    Returning to an earlier release marks the later ones. Going forward to a marked release unmarks it and those before
-    it. Promoting an older build that was never live is not a rollback.
+    Going from v3 back to v1 marks v2 and v3 as rolled back. Going forward to v3 again clears both marks. Promoting an
+    older build that was never live is not a rollback.
     """
     deployment = sighting.deployment
     restored = live_history.find_restored_deployment(deployment, previous)
     host_reports_rollback = sighting.is_pinned
     if restored is None and host_reports_rollback and live_history.is_ahead_of(previous, deployment):
         restored = deployment  # it was live before the portal began to record history
-    if restored is None:
+    if restored is None:  # not a rollback
         _clear_marks_up_to(deployment)
         return
 
+    # A release that CI only registered may never have been live, so mark it only on evidence from the host.
     was_only_registered = environment.live_source == SOURCE_REGISTRATION
     has_host_evidence = host_reports_rollback or sighting.has_previous_served
     if was_only_registered and not has_host_evidence:
-        return  # the previous release may never have been live
+        return
     actor_label = f"someone in {sighting.source_name}" if sighting.source == SOURCE_HOST else "someone"
     mark_rolled_back(previous, deployment, by=actor_label, restored=restored)
 
@@ -259,20 +269,19 @@ def _clear_marks_up_to(deployment: Deployment) -> None:
 
 
 def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_first_report: bool) -> bool:
-    """Return True if `deployment` is the same version and build as `previous`, so no new release went live.
-
-    Equal image digests prove a restart. Without digests, assume so only in the hosting provider's first report, which
-    repeats what another source has already reported.
-    """
+    """Return True if `deployment` is the same version and build as `previous`, so no new release went live."""
     if previous.version != deployment.version or not live_history.has_same_artefact(previous, deployment):
         return False
-    has_both_digests = bool(previous.image_digest and deployment.image_digest)
-    return is_first_report or has_both_digests
+    if is_first_report:  # the hosting provider is repeating what another source has already reported
+        return True
+    # Otherwise, only a match by image digest proves that this is a restart rather than a new build.
+    return bool(previous.image_digest and deployment.image_digest)
 
 
 def _record_change(sighting: Sighting, previous: Deployment | None, cause: ReleaseCause) -> None:
     """Write the audit event for a new live release, naming the run that switched to it or built it, if any."""
     deployment = sighting.deployment
+    # "witness" is the source that reported the release, such as the hosting provider.
     details = {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
     run = cause.rollback if cause.is_target else cause.builder
     if run:

@@ -68,7 +68,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
     unapproved_severities = [
         severity
         for severity, rule in definition.approvals_by_severity.items()
-        if rule.needs_no_approval and not rule.told_after
+        if rule.needs_no_approval and not rule.told_after  # `told_after` holds the notify_afterwards roles
     ]
     if unapproved_severities:
         message = f"At {', '.join(unapproved_severities)}, this playbook starts without approval or notification."
@@ -107,18 +107,17 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
 
 
 def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) -> Finding | None:
-    """Return a warning if the rule's approver slots (one per required vote) cannot be filled by different users."""
-    slots = expand_slots(build_rule(rule, name="").required_approvers)  # each slot lists the roles that may fill it
-    roles_per_slot = []
-    for slot in slots:
-        known_roles = [role for role in slot if role in holders]
+    """Return a warning if the rule's required votes cannot each be cast by a different user."""
+    roles_per_vote = []
+    for roles in _list_roles_per_vote(rule):
+        known_roles = [role for role in roles if role in holders]
         if not known_roles:
             return None  # unknown roles are reported by check_roles_exist
-        roles_per_slot.append(known_roles)
+        roles_per_vote.append(known_roles)
 
-    candidates = [_get_role_holders(holders, roles) for roles in roles_per_slot]
+    candidates = [_get_role_holders(holders, roles) for roles in roles_per_vote]
     if unfilled_indexes := find_unfillable_slots(candidates):
-        unfilled_roles = roles_per_slot[unfilled_indexes[0]]
+        unfilled_roles = roles_per_vote[unfilled_indexes[0]]  # report only the first shortage
         message = f"Not enough eligible approvers have the role {_format_roles(unfilled_roles)}."
         advice = "Assign the role to an active user."
         return warning("nobody_holds", path, message, advice, subject=["approvers", unfilled_roles])
@@ -141,7 +140,7 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
     for path, rule in iter_approval_rules(definition):
         permission = _get_required_permission(definition, path, catalogue)
         unauthorised_roles = {role for role, granted in role_permissions.items() if permission not in granted}
-        roles_per_vote = expand_slots(build_rule(rule, name="").required_approvers)
+        roles_per_vote = _list_roles_per_vote(rule)
         for roles in roles_per_vote:
             if roles and all(role in unauthorised_roles for role in roles):
                 message = (
@@ -150,15 +149,22 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
                 )
                 advice = "Use a role that has this permission, or grant it to this role."
                 yield warning("may_not_approve", path, message, advice, subject=[roles, permission])
-                break
+                break  # one warning per rule
+
+
+def _list_roles_per_vote(rule: Approvals) -> list[list[str]]:
+    """Return, for each vote that the rule requires, the roles that may cast it."""
+    unnamed_rule = build_rule(rule, name="")
+    return expand_slots(unnamed_rule.required_approvers)
 
 
 def _get_required_permission(definition: Definition, rule_path: str, catalogue: Catalogue) -> str:
-    """Return the permission that approvers need in production. A step's own approval rule covers only that step."""
-    if step_match := STEP_PATH_RE.match(rule_path):
+    """Return the permission that approvers need in production, which is higher for a restore or destructive step."""
+    covered_definition = definition
+    if step_match := STEP_PATH_RE.match(rule_path):  # a rule such as "steps[2].approvals" covers only that step
         step_index = int(step_match[1])
-        definition = replace(definition, steps=(definition.steps[step_index],))
-    impacts = get_playbook_impacts(definition, catalogue)
+        covered_definition = replace(definition, steps=(definition.steps[step_index],))
+    impacts = get_playbook_impacts(covered_definition, catalogue)
     situation = Situation("rollback.start", scopes=(ANY_PRODUCTION_SCOPE,), impacts=impacts)
     return situation.elevated_permission or APPROVE
 
@@ -168,15 +174,15 @@ def _get_role_holders(holders: RoleHolders, roles: Sequence[str]) -> list[str]:
 
 
 def _depends_on_proposer(holders: RoleHolders, candidates: Sequence[Sequence[str]]) -> bool:
-    """Return True if too few approvers remain whichever incident commander makes the request and so cannot vote.
+    """Return True if every incident commander would be short of approvers for a request of their own.
 
-    `candidates` lists the eligible users for each required vote.
+    A requester cannot vote. `candidates` lists the eligible users for each required vote.
     """
     commanders = holders.get(PROPOSER_ROLE, frozenset())
     if not commanders or not candidates:
         return False
     for requester in commanders:
-        other_candidates = [[person for person in slot if person != requester] for slot in candidates]
+        other_candidates = [[person for person in voters if person != requester] for voters in candidates]
         if not find_unfillable_slots(other_candidates):
             return False
     return True
@@ -188,21 +194,23 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
     if holders is None:
         return
     for path, rule in iter_approval_rules(definition):
-        # Pairs of roles and escalation delay. `ladder` is the escalation policy; `told_after` is notify_afterwards.
-        recipients: list[tuple[Sequence[str], int | None]] = [(level.roles, level.minutes) for level in rule.ladder]
-        recipients.append((rule.told_after, None))
-        for roles, minutes in recipients:
-            known_roles = [role for role in roles if role in holders]
-            if known_roles and not _get_role_holders(holders, known_roles):
-                role_list = _format_roles(known_roles)
-                field = "notify_afterwards" if minutes is None else f"the escalation level at {minutes} min"
-                yield warning(
-                    "nobody_holds",
-                    path,
-                    f"No user has the role {role_list} used in {field}.",
-                    "Assign the role to a user.",
-                    subject=["recipients", known_roles, minutes],
-                )
+        for escalation_level in rule.ladder:
+            yield from _check_recipients(path, holders, escalation_level.roles, escalation_level.minutes)
+        notified_afterwards = rule.told_after
+        yield from _check_recipients(path, holders, notified_afterwards, escalation_minutes=None)
+
+
+def _check_recipients(
+    path: str, holders: RoleHolders, roles: Sequence[str], escalation_minutes: int | None
+) -> Iterator[Finding]:
+    """Warn if no user holds any of `roles`. Unknown roles are left to `check_roles_exist`."""
+    known_roles = [role for role in roles if role in holders]
+    if not known_roles or _get_role_holders(holders, known_roles):
+        return
+    field = "notify_afterwards" if escalation_minutes is None else f"the escalation level at {escalation_minutes} min"
+    message = f"No user has the role {_format_roles(known_roles)} used in {field}."
+    advice = "Assign the role to a user."
+    yield warning("nobody_holds", path, message, advice, subject=["recipients", known_roles, escalation_minutes])
 
 
 def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -228,12 +236,13 @@ def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> It
 def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if an approval request expires before approvals are due or before its last escalation level."""
     for path, rule in iter_approval_rules(definition):
+        escalation_levels = rule.ladder
         if rule.due_minutes is not None and rule.due_minutes >= rule.expires_minutes:
             due, expiry = rule.due_minutes, rule.expires_minutes
             message = f"Approvals are due after {due} min, but the request expires after {expiry} min."
             yield warning("due_after_expiry", path, message, "Set expires_minutes higher than due_minutes.")
-        elif rule.ladder and rule.ladder[-1].minutes >= rule.expires_minutes:
-            last_level = rule.ladder[-1]
+        elif escalation_levels and escalation_levels[-1].minutes >= rule.expires_minutes:
+            last_level = escalation_levels[-1]
             message = (
                 f"The last escalation level starts after {last_level.minutes} min, "
                 f"but the request expires after {rule.expires_minutes} min."

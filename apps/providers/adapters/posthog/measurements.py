@@ -47,7 +47,8 @@ def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Ma
     property_name = f"$web_vitals_{vital}_value"
     select_sql = f"quantileIf(0.95)(toFloat(properties.{property_name}), event = {{event}}), countIf(event = {{event}})"
     p95, page_loads, *window_stats = _query_window(access, parameters, select_sql, event=WEB_VITALS_EVENT)
-    return _build_result(check, parameters, p95 if page_loads else None, window_stats, page_loads)
+    measured_p95 = p95 if page_loads else None
+    return _build_result(check, parameters, measured_p95, window_stats, page_loads)
 
 
 def _query_window(

@@ -21,7 +21,7 @@ class TeamsChatMixin:
     """The Teams adapter's implementation of the chat protocol."""
 
     def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
-        """Post a message through the Teams app (bot) if there is one, or else the workflow, which has no threads."""
+        """Post a message through the Teams bot if configured, or else a workflow webhook, which cannot use threads."""
 
         def post() -> Outcome:
             card = cards.build_truncated_card(message)

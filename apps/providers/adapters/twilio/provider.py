@@ -137,7 +137,7 @@ class Twilio(Provider):
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Text or call one number. A step with several recipients runs once for each, named by `call.part`."""
+        """Text or call one number. A step with several recipients calls this once per number, given in `call.part`."""
         recipients = [call.part] if call.part else call.parameters["to"]
         if len(recipients) != 1:
             return rejected_outcome("Each request must have exactly one recipient. Nothing was sent.")

@@ -144,7 +144,7 @@ class RollbackCodeChanges(ResponseSchema):
 
     @classmethod
     def find_for(cls, rollback: Rollback) -> Self | None:
-        """Return None if the run replaces no release."""
+        """Return the code changes between the replaced release and the target, or None if the run replaces none."""
         code_changes = get_code_changes(rollback)
         if code_changes is None:
             return None
