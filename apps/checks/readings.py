@@ -69,7 +69,7 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
 
     windows = []
     for index, bucket in enumerate(buckets):
-        if bucket.measured_at < since:
+        if bucket.measured_at < since:  # older buckets are loaded only to fill the earliest windows
             break
         this_and_older_buckets = buckets[index:]
         if window := sum_window(this_and_older_buckets, environment.live_since):
@@ -166,19 +166,20 @@ def _is_stale(environment: Environment, measured_at: datetime, now: datetime) ->
     if isinstance(configured_seconds, int | float):
         interval_seconds = min(configured_seconds, MAX_PROBE_INTERVAL_SECONDS)
         max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * interval_seconds))
+    if now - measured_at > max_age:
+        return True
 
-    is_overdue = now - measured_at > max_age
-    current_time = max(now, timezone.now())  # the caller may have read `now` before the measurement was taken
-    is_in_future = measured_at > current_time + STALE_AFTER
-    return is_overdue or is_in_future
+    # Read the clock again: a measurement taken after the caller read `now` is not in the future.
+    latest_plausible_time = max(now, timezone.now()) + STALE_AFTER
+    return measured_at > latest_plausible_time
 
 
 def get_chart_metrics(
     environment: Environment, before: datetime | None = None, now: datetime | None = None
 ) -> Readings:
-    """Return the current error rate and latency, and their medians over an earlier baseline period. Two queries.
+    """Return the current error rate and latency, with baseline medians to compare them with. Two queries.
 
-    The baseline ends at `before`, when the suspect release went live, or else just before the latest round of probes.
+    Pass a suspect release's go-live time as `before` to end the baseline there. It defaults to the latest probe round.
     """
     now = now or timezone.now()
     rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
@@ -225,18 +226,19 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
 
 
 def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
-    """Yield a (time, error rate) chart point for each rolling window of probe results.
+    """Yield a (time, error rate) chart point for each window of probe results.
 
-    Skip windows with under half the expected requests, whose rate would swing between 0 and 100%. The latest window is
-    always included, so that the chart ends with the current rate.
+    Windows with few requests are too noisy to plot. The latest is plotted regardless, to show the current rate.
     """
     largest_request_count = max((window.request_count for window in windows), default=0)
-    expected_request_count = min(MIN_SAMPLE_SIZE, largest_request_count)  # a slow probe never reaches MIN_SAMPLE_SIZE
+    full_window_size = min(MIN_SAMPLE_SIZE, largest_request_count)  # a slow probe never reaches MIN_SAMPLE_SIZE
+    min_request_count = full_window_size / 2
+
     previous_at: datetime | None = None
     for window in windows:
         if previous_at and window.measured_at - previous_at > max_gap:
             yield previous_at + max_gap, None  # a point without a value leaves a gap in the line
-        has_enough_requests = window.request_count >= expected_request_count / 2
+        has_enough_requests = window.request_count >= min_request_count
         is_latest = window is windows[-1]
         if has_enough_requests or is_latest:
             yield window.measured_at, window.percent

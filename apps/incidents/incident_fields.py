@@ -38,6 +38,7 @@ def clean_resolved_at(resolved_at: datetime | None) -> datetime:
     now = database_now()
     if resolved_at is None:
         return now
+    # A naive time cannot be compared with `now`; clean_timestamp() rejects it below.
     if timezone.is_aware(resolved_at) and resolved_at > now + validation.MAX_CLOCK_SKEW:
         raise InvalidInputError("The end time must not be in the future. Nothing was changed.", field="resolved_at")
     return min(validation.clean_timestamp(resolved_at, "resolved_at"), now)

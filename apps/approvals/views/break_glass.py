@@ -97,7 +97,7 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def start_without_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Start the request under break-glass. A recent sign-in is required even if a session is already open."""
+    """Start the request without approval. Requires a recent sign-in, even during an open break-glass session."""
     approval_request = get_approval_request(request, pk)
     page_url = reverse("approvals:confirm_bypass", args=[approval_request.pk])
     require_recent_sign_in(request, next_url=page_url)

@@ -136,6 +136,7 @@ def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, 
         finish_at = now + timedelta(minutes=offer.minutes)
         in_time = finish_at <= deadline
 
+    # The matrix recommends a rollback by naming its playbook, and other options by their kind.
     if offer.strategy == RecoveryStrategy.ROLLBACK:
         matrix_selected = offer.playbook in judgement.playbooks
     else:
@@ -161,23 +162,21 @@ def _sort_key(option: RankedOption) -> tuple[object, ...]:
 def _choose_rollback_or_hotfix(
     judgement: Assessment, rollback: RankedOption | None, hotfix: RankedOption
 ) -> RankedOption:
-    """Choose between the best rollback, if there is one, and a hotfix. A hotfix without an estimate always loses.
-
-    Prefer, in order: the only one that meets the deadline, the decision matrix's sole recommendation (in `judgement`),
-    the hotfix if the rollback always loses data or has no estimate, and finally the faster one.
-    """
+    """Choose by the recovery deadline first, then by the decision matrix (`judgement`), then by data loss and speed."""
     if rollback is None:
         return hotfix
-    if hotfix.offer.minutes is None:
+    if hotfix.offer.minutes is None:  # no time estimate
         return rollback
     if rollback.in_time and not hotfix.in_time:
         return rollback
     if hotfix.in_time and not rollback.in_time:
         return hotfix
 
-    if judgement.recommendations == {Recommendation.THIS}:  # "roll back with the playbook that defines this rule"
+    matrix_recommends_only_rollback = judgement.recommendations == {Recommendation.THIS}  # THIS rollback playbook
+    matrix_recommends_only_hotfix = judgement.recommendations == {Recommendation.HOTFIX}
+    if matrix_recommends_only_rollback:
         return rollback
-    if judgement.recommendations == {Recommendation.HOTFIX}:
+    if matrix_recommends_only_hotfix:
         return hotfix
 
     if rollback.offer.data_loss == DataLoss.ALWAYS or rollback.offer.minutes is None:
@@ -218,7 +217,7 @@ def _format_rollback_duration(rollback: RankedOption | None) -> str:
 def _format_matrix_reason(
     recommended: RankedOption, rollback: RankedOption | None, hotfix: RankedOption, judgement: Assessment
 ) -> str:
-    """Return a sentence citing the decision matrix if it favoured a slower option, otherwise an empty string."""
+    """Return a sentence that explains why a slower option is recommended, or "" unless the decision matrix chose it."""
     strategy = recommended.offer.strategy
     if strategy == RecoveryStrategy.LATER:
         return "Your decision matrix allows deferring this to a regular release. "
@@ -226,9 +225,8 @@ def _format_matrix_reason(
         return ""
     is_hotfix_faster = hotfix.offer.minutes <= rollback.offer.minutes
     faster_strategy = RecoveryStrategy.HOTFIX if is_hotfix_faster else RecoveryStrategy.ROLLBACK
-    if strategy == faster_strategy:
-        return ""
-    if judgement.recommendations and recommended.matrix_selected:
+    is_slower = strategy != faster_strategy
+    if is_slower and judgement.recommendations and recommended.matrix_selected:
         return f"Your decision matrix recommends a {strategy}. "
     return ""
 

@@ -57,8 +57,8 @@ def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
     rollbacks = rollbacks.only(*LOG_FIELDS).select_related(
         "service", "environment", "incident", "requester", "approval_request", "group__joint_approval"
     )
-    # A pre-approved run has its approvals on the earlier request.
-    # Use Case because Coalesce is not leakproof under row-level security, so Postgres would not use an index.
+    # The votes are on the pre-approval request if there is one, and otherwise on the run's own request.
+    # Coalesce would do the same, but row-level security would stop Postgres from using an index (it is not leakproof).
     deciding_request = Case(
         When(approval_request__pre_approval=None, then="approval_request"), default="approval_request__pre_approval"
     )
@@ -68,9 +68,10 @@ def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 
 def serialize_log_row(rollback: Any) -> RollbackLogRow:
-    """Return the log row of a run from `get_log_queryset`. A coordinated rollback's row combines all its members."""
+    """Return the log row of a rollback, or one combined row if it is part of a group that ran together."""
     row = _serialize_run_row(rollback)
-    if (group := rollback.group) is None:
+    group = rollback.group
+    if group is None:
         return row
 
     environments = []
@@ -88,25 +89,27 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
 
     row.environment = ", ".join(environments)
     row.method = f"{group.reference} {group.title} ({group.get_state_display().lower()})"
-    row.data_loss = "; ".join(losses) or row.data_loss
+    if losses:
+        row.data_loss = "; ".join(losses)
     row.approved_by = ", ".join(dict.fromkeys(approver_names))  # each name once
     return row
 
 
 def _serialize_run_row(rollback: Any) -> RollbackLogRow:
-    """Return the log row for one run from `get_log_queryset`. A member of a group reports the group's duration."""
+    """Return the log row for one rollback from `get_log_queryset`."""
     duration = ""
+    # Rollbacks that ran together as a group all report the duration of the whole group.
     finished_at = rollback.group_or_self.finished_at
     approved_at = rollback.group_or_self.approved_at
-    if finished_at and approved_at and approved_at <= finished_at:  # unless the clock was set back
+    if finished_at and approved_at and approved_at <= finished_at:  # a clock change can reverse the order
         duration = str(round((finished_at - approved_at).total_seconds()))
 
     viewer_visibility = parse_visibility_key(rollback.viewer_key)
     incident_label = get_label(rollback.incident, viewer_visibility)  # redacted if the viewer may not see it
     data_loss = "; ".join(get_losses(rollback))
     if not data_loss:
-        # "none" means that the plan warned of data loss, but the run caused none.
-        data_loss = "none" if rollback.approval_request.losses else "none declared"
+        predicted_losses = rollback.approval_request.losses
+        data_loss = "none" if predicted_losses else "none declared"
     return RollbackLogRow(
         date=rollback.proposed_at.isoformat(),
         environment=f"{rollback.service.slug} {rollback.environment.name}",

@@ -34,7 +34,7 @@ PASSING_CONCLUSIONS = ("success", "neutral", "skipped")
 
 
 def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report the state of the workflow run whose name has the attempt's marker (a unique ID). The goal is success."""
+    """Report the state of the workflow run that this attempt started. The attempt's unique marker is in its name."""
     _require_marker_support(access, call)
     run = _find_run_by_marker(access, call, attempt.marker) if attempt else None
     if run is None:
@@ -45,7 +45,10 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
 
 
 def build_run_observation(call: ActionCall, run: object) -> Observation:
-    """Describe a workflow run. Only a run that completed successfully is the desired state."""
+    """Report a workflow run as DESIRED if it succeeded, and as OTHER if it failed or is still running.
+
+    `identity` is compared between observations to detect changes; `readings` holds details for display.
+    """
     status = refs.require_text(run, "status", expected="a run")
     conclusion = str(dig(run, "conclusion"))
     readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
@@ -149,7 +152,7 @@ def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
         return f".github/workflows/{name_or_id}"
     body = get_json(access, get_workflow_path(call), subject=f"Workflow {name_or_id}")
     path_with_ref = refs.require_text(body, "path", expected="a workflow")
-    path, _, _ = path_with_ref.partition("@")
+    path, _, _ = path_with_ref.partition("@")  # drop a suffix such as "@main"
     return path
 
 

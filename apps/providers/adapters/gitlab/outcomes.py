@@ -21,9 +21,10 @@ from rollback_portal.sdk.outcomes import (
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     """Return the outcome of a write that GitLab did not confirm. `operation` is a verb phrase, such as "merge !12".
 
-    Raises ProjectMovedError on a redirect to the project's numeric ID; nothing was changed in that case.
+    Raises ProjectMovedError if the project was renamed or transferred; nothing was changed in that case.
     """
-    error = build_read_error(access, response, subject="")  # only to detect a redirect
+    # GitLab reports a move with the same redirect for reads and writes. Other read errors do not apply here.
+    error = build_read_error(access, response, subject="")
     if isinstance(error, ProjectMovedError):
         raise error
     error_text = extract_error_text(access, response)

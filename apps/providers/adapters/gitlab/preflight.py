@@ -37,21 +37,24 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     name = require_text(project_data, "path_with_namespace", expected="a project")
     identifiers = {"id": str(dig(project_data, "id") or ""), "project": name}
     findings = [Finding("ok", f"Authenticated. Found project {name}.", code="project", names=identifiers)]
+
     configured_project = access.settings.get("project", "")
-    if not configured_project.isdigit() and configured_project.lower() != name.lower():
+    is_configured_by_id = configured_project.isdigit()  # an ID survives a rename
+    if not is_configured_by_id and configured_project.lower() != name.lower():
         message = (
             f"The project is now named {sanitise_text(name)}. Steps still work, but update the name in the connection."
         )
         findings.append(Finding("warning", message, code="project"))
-    findings += [
+    return [
+        *findings,
         *_check_token(access),
         *_check_permissions(project_data),
         *_check_features(access),
         *_check_branch(access),
         *_check_merge_rules(project_data),
         *_check_ci_settings(project_data),
+        *_check_freeze(access, project_data),
     ]
-    return [*findings, *_check_freeze(access, project_data)]
 
 
 def _check_token(access: ConnectionConfig) -> list[Finding]:
@@ -70,7 +73,7 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
         findings.append(Finding("error", message, code="scopes", may_write=False))
     try:
         expires_on = date.fromisoformat(str(dig(body, "expires_at")))
-    except ValueError:
+    except ValueError:  # no valid expiry date
         return findings
     expires_at = datetime.combine(expires_on, time.min, UTC)  # at the start of that day
     return [*findings, build_expiry_finding("token", expires_at)]
@@ -161,13 +164,10 @@ def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Findin
     findings = []
     if portal_periods:
         findings.append(Finding("warning", "Deployments are currently frozen by the portal.", code="freeze"))
-    other_periods = [period for period in periods if period not in portal_periods]
-    for period in other_periods:
-        start = sanitise_text(dig(period, "freeze_start"))
-        end = sanitise_text(dig(period, "freeze_end"))
-        zone = sanitise_text(dig(period, "cron_timezone"))
-        description = f"The project has a freeze period from {start} to {end} ({zone})"
-        findings.append(Finding("warning", f"{description}, which can also block rollback deployments.", code="freeze"))
+    for period in periods:
+        if period not in portal_periods:
+            findings.append(_build_freeze_period_warning(period))
+    # During a freeze, GitLab sets a CI variable, which the deployment jobs must check.
     if ci_config and FREEZE_VARIABLE.encode() not in ci_config:
         message = (
             f"{config_path} does not reference {FREEZE_VARIABLE}. “freeze” has no effect unless an included "
@@ -175,3 +175,11 @@ def _check_freeze(access: ConnectionConfig, project_data: object) -> list[Findin
         )
         findings.append(Finding("warning", message, code="freeze"))
     return findings
+
+
+def _build_freeze_period_warning(period: object) -> Finding:
+    start = sanitise_text(dig(period, "freeze_start"))
+    end = sanitise_text(dig(period, "freeze_end"))
+    zone = sanitise_text(dig(period, "cron_timezone"))
+    description = f"The project has a freeze period from {start} to {end} ({zone})"
+    return Finding("warning", f"{description}, which can also block rollback deployments.", code="freeze")

@@ -79,12 +79,13 @@ def _get_values_by_id(access: ConnectionConfig, issue_type: IssueType) -> dict[s
 
 
 def _get_value_type(field: object) -> str:
-    """Return the type of the field's value, or of its items if it is a list."""
+    """Return the type of the Jira field's value, or of its items if it is a list."""
     schema = dig(field, "schema")
-    full_key = str(dig(schema, "system") or dig(schema, "custom"))
-    key = full_key.split(":")[-1]  # a custom field's key is prefixed with its plugin
-    if key in TYPE_OVERRIDES:
-        return TYPE_OVERRIDES[key]
+    # A built-in field has a kind such as "labels", and a custom field one such as "<plugin>:gh-sprint".
+    qualified_kind = str(dig(schema, "system") or dig(schema, "custom"))
+    field_kind = qualified_kind.split(":")[-1]
+    if field_kind in TYPE_OVERRIDES:  # the schema's own type is too general for these
+        return TYPE_OVERRIDES[field_kind]
     return str(dig(schema, "items") or dig(schema, "type"))
 
 
@@ -105,6 +106,7 @@ def _convert(access: ConnectionConfig, field: object, value: object) -> object:
 
 def _convert_choice(access: ConnectionConfig, field: object, text: str) -> dict[str, str]:
     """Match one of the field's allowed values by name or ID. If Jira lists none, send the name."""
+    # Jira puts the name of a select list's option in "value", and that of anything else, such as a priority, in "name".
     name_key = "value" if _get_value_type(field).startswith("option") else "name"
     choices = dig(field, "allowedValues")
     if not choices:

@@ -50,7 +50,7 @@ def post_card(access: ConnectionConfig, card: dict[str, object], attempt: Attemp
     if response.ok:
         text = "The workflow accepted the message. Check the workflow's run history to confirm delivery."
         return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status)
-    if advice := _get_advice(response):
+    if advice := _get_advice(response):  # only recognised error codes have advice
         return rejected_outcome(f"{advice} Nothing was posted.", response=response)
     return classify_error_response(response, "post the message", API.extract_error_text(workflow_access, response))
 
@@ -65,17 +65,24 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
                 "This is an Office 365 connector URL. Microsoft has retired these connectors. Create a "
                 "workflow instead."
             )
-            return [Finding("error", text, "sign-in")]
-        # Probe with GET, which posts nothing. The URL is secret, so a label is logged instead.
-        response = API.read(workflow_access, path, shown=REDACTED_URL_LABEL)
-        if advice := _get_advice(response):
-            raise AccessDeniedError(advice, cause=ErrorCause.from_status(response.status))
-        if not response.ok and not _is_method_rejected(response):  # a valid workflow URL rejects GET
-            raise API.build_read_error(workflow_access, response, "The workflow")
+            return [Finding("error", text, code="sign-in")]
+        _probe_workflow(workflow_access, path)
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
-    text = "A workflow can post messages, but cannot edit them or reply in threads."
-    return [Finding("ok", "The workflow URL is valid.", "sign-in"), Finding("ok", text, "rights")]
+    return [
+        Finding("ok", "The workflow URL is valid.", code="sign-in"),
+        Finding("ok", "A workflow can post messages, but cannot edit them or reply in threads.", code="rights"),
+    ]
+
+
+def _probe_workflow(access: ConnectionConfig, path: str) -> None:
+    """Send a GET, which posts nothing. Raise ProviderError unless the response shows that the workflow is usable."""
+    response = API.read(access, path, shown=REDACTED_URL_LABEL)  # the URL is secret, so a label is logged instead
+    if advice := _get_advice(response):  # only recognised error codes have advice
+        raise AccessDeniedError(advice, cause=ErrorCause.from_status(response.status))
+    is_usable = response.ok or _is_method_rejected(response)  # a valid workflow URL rejects GET
+    if not is_usable:
+        raise API.build_read_error(access, response, "The workflow")
 
 
 def _is_method_rejected(response: Response) -> bool:

@@ -22,7 +22,7 @@ REPLACED = Check(
 
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
-    """Compare the live deployment with the given one. Raises ProviderError."""
+    """Check that the call's deployment has been replaced in production by a newer one. Raises ProviderError."""
     old_id = call.parameters["deployment"]
     production = production_state.fetch_production(access)
     if not production.live.reference:
@@ -30,7 +30,7 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     if production.live.reference == old_id:
         pinned_note = " Releases are blocked after a rollback. Promote the new build." if production.pinned else ""
         text = f"{old_id} is still live.{pinned_note}"
-        return CheckResult(False, text, (("failed", text),))
+        return CheckResult(passed=False, message=text, readings=(("failed", text),))
 
     live_deployment = _fetch_deployment(access, production.live.reference)
     old_deployment = _fetch_deployment(access, old_id)
@@ -40,8 +40,8 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     is_newer = live_deployment["createdAt"] > old_deployment["createdAt"]
     comparison = "newer" if is_newer else "older"
     text = f"{production.live.reference} is live and is {comparison} than {old_id} (commit {commit})."
-    mark = "done" if is_newer else "failed"
-    return CheckResult(is_newer, text, ((mark, text),))
+    display_status = "done" if is_newer else "failed"
+    return CheckResult(passed=is_newer, message=text, readings=((display_status, text),))
 
 
 def _fetch_deployment(access: ConnectionConfig, deployment_id: str) -> dict[str, Any]:

@@ -34,30 +34,31 @@ MAX_LISTED_CHANGES = 20
 
 
 def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
-    """Compare a deployment's variables with the project's or the live deployment's. Raises ProviderError.
+    """Check that a deployment's environment variables match the project's current ones. Raises ProviderError.
 
-    Readable values are compared by fingerprint, and others by modification time.
+    With `compared_with: live`, they must match the live deployment's instead.
     """
+    # Values may be secret, so they are compared by fingerprint: a hash keyed with the API token.
     fingerprint_key = require_credential(access, "token", "Vercel").encode()
-    source_id = call.parameters.get("deployment") or _fetch_live_id(access)
+    deployment_id = call.parameters.get("deployment") or _fetch_live_id(access)
     compared_id = ""  # an empty ID selects the project's current variables
     compared_label = "the project"
     if call.parameters.get("compared_with") == "live":
         compared_id = _fetch_live_id(access)
         compared_label = f"the live deployment {compared_id}"
 
-    differences = diff_variables(
-        variables.fetch_snapshot(access, fingerprint_key, source_id),
+    changes = diff_variables(
+        variables.fetch_snapshot(access, fingerprint_key, deployment_id),
         variables.fetch_snapshot(access, fingerprint_key, compared_id),
     )
-    if not differences:
-        text = f"Environment variables in {compared_label} match {source_id}."
-        return CheckResult(True, text, (("done", text),))
-    listed_changes = differences[:MAX_LISTED_CHANGES]
+    if not changes:
+        text = f"Environment variables in {compared_label} match {deployment_id}."
+        return CheckResult(passed=True, message=text, readings=(("done", text),))
+    listed_changes = changes[:MAX_LISTED_CHANGES]
     lines = tuple(("failed", _format_change(change)) for change in listed_changes)
     names = ", ".join(sanitise_text(change.name) for change in listed_changes)
-    text = f"{len(differences)} variables in {compared_label} differ from {source_id}: {names}."
-    return CheckResult(False, text, lines)
+    text = f"{len(changes)} variables in {compared_label} differ from {deployment_id}: {names}."
+    return CheckResult(passed=False, message=text, readings=lines)
 
 
 def _fetch_live_id(access: ConnectionConfig) -> str:
@@ -68,8 +69,9 @@ def _fetch_live_id(access: ConnectionConfig) -> str:
 
 
 def _format_change(change: VariableChange) -> str:
+    """Describe how a variable changed, noting when the change is only inferred from its modification time."""
     time_note = f" on {change.changed_at:%Y-%m-%d %H:%M} UTC" if change.changed_at else ""
-    has_both_values = bool(change.before and change.after)
-    is_certain = change.kind in (ADDED, REMOVED) or has_both_values
+    are_both_values_readable = bool(change.before and change.after)
+    is_certain = change.kind in (ADDED, REMOVED) or are_both_values_readable
     inference_note = "" if is_certain else " (based on modification time; the value is not readable)"
     return f"{sanitise_text(change.name)}: {change.kind}{time_note}{inference_note}"
