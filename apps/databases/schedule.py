@@ -39,7 +39,7 @@ INCIDENT_EVENT_KINDS = frozenset(
 
 
 def request_read(environment: Environment) -> None:
-    """Make the environment's databases due. A read that is in progress is followed by another."""
+    """Queue a schema read for each of the environment's databases, even if one is already in progress."""
     bindings = get_active_bindings().filter(environment=environment)
     for connection in Connection.objects.filter(pk__in=bindings.values("connection")):
         _queue(connection)
@@ -52,7 +52,7 @@ def request_reads_of_same_database(source: SchemaSource, snapshot_id: UUID) -> N
 
 
 def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
-    """Request a read when a deployment is registered or stalls, and when an incident begins, spreads or ends."""
+    """Queue a read of the database schemas in the environments that a deployment or incident event affects."""
     if kind in DEPLOYMENT_EVENT_KINDS:
         subject_id = Event.objects.get(pk=event_id).subject_id
         _request_reads(Environment.objects.filter(deployments=UUID(subject_id)))
@@ -64,10 +64,7 @@ def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: ob
 
 
 def get_changed_bindings() -> QuerySet[EnvironmentConnection]:
-    """Return the database connections of environments whose live release or connection changed since the last read.
-
-    A read that has been queued for the change already counts.
-    """
+    """Return the database connections whose version or live deployment changed since a schema read was last queued."""
     queued = SchemaSource.objects.filter(
         connection=OuterRef("connection"),
         queued_connection_version=OuterRef("connection__version"),
@@ -95,7 +92,7 @@ def queue_changed() -> None:
 
 @transaction.atomic
 def claim(source_id: UUID) -> SchemaSource | None:
-    """Lease a due source. It is due again when the lease expires, in case this worker dies."""
+    """Lease a database whose schema is due to be read. If this worker dies, it is due again when the lease expires."""
     source = get_due_sources().select_for_update(no_key=True, skip_locked=True).filter(pk=source_id).first()
     if source:
         source.claimed_until = source.next_read_at = database_now() + LEASE_DURATION
@@ -113,7 +110,10 @@ def release(source: SchemaSource, *, delay: timedelta, **fields: object) -> bool
 
 
 def _queue(connection: Connection) -> None:
-    """Make a read of the connection's schema due now, and note the state it is for, to detect later changes."""
+    """Queue an immediate read of the connection's database schema.
+
+    The live deployments and the connection version are stored, so that a change to either triggers another read.
+    """
     live_ids = get_active_bindings().filter(connection=connection).values_list("environment__live", flat=True)
     SchemaSource.objects.update_or_create(
         organisation_id=connection.organisation_id,

@@ -43,7 +43,7 @@ def apply_profile(organisation: Organisation, environment: Environment, people: 
 
 
 def backfill_profile(organisation: Organisation) -> None:
-    """Apply the profile to a team that an older demo created."""
+    """Add the sample settings (on-call, severities and so on) to a demo team that was created without them."""
     production = Environment.objects.select_related("service", "live").get(organisation=organisation, kind="production")
     roles = Role.objects.filter(organisation=organisation, people__isnull=False).distinct().prefetch_related("people")
     first_person_by_role = {role.slug: role.people.order_by("created_at")[0] for role in roles}
@@ -51,11 +51,12 @@ def backfill_profile(organisation: Organisation) -> None:
 
 
 def _create_rotations(organisation: Organisation, profile: TeamProfile, people: Mapping[str, Person]) -> None:
-    """Create the profile's on-call rotations, starting two weeks ago, and give their members the matching role."""
+    """Create the demo team's on-call rotations, starting two weeks ago. `people` has one person per role slug."""
     monday = timezone.localdate() - timedelta(days=timezone.localdate().weekday())
-    for duty, role_slugs in profile.rotations.items():
+    for duty, member_slugs in profile.rotations.items():
+        # Some on-call duties come with a role, which every member of the rotation is given.
         role = Role.objects.filter(organisation=organisation, slug=ROLE_BY_ROTATION.get(duty, "")).first()
-        members = [people[slug] for slug in role_slugs]
+        members = [people[slug] for slug in member_slugs]
         if role:
             for person in members:
                 accounts.assign_role(person, role, by=SYSTEM)

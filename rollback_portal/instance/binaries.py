@@ -51,11 +51,9 @@ def ensure_cluster_binaries() -> Path:
 def ensure_installed(
     lock: Path, description: str, user: DatabaseUser, fallback_dir: Path, *, alternative: str = ""
 ) -> Path:
-    """Return the installation directory (prefix) of the conda packages pinned in `lock`, downloading them if needed.
+    """Install the conda packages in the lock file if they are missing, and return their directory (prefix).
 
-    It is in the Python environment, or in `fallback_dir` if the OS `user` cannot access that. The binaries embed their
-    path, so they are reinstalled if the directory has moved. If the download fails, raises LauncherError with the
-    packages' `description` and the `alternative` advice.
+    Raises LauncherError if the download fails. `alternative` is a workaround to suggest in its message.
     """
     prefix = _choose_prefix(lock, user, fallback_dir)
     if _is_installed(prefix):
@@ -67,6 +65,7 @@ def ensure_installed(
         tempfile.TemporaryDirectory(dir=prefix.parent) as temp_dir,
     ):
         staged = Path(temp_dir) / prefix.name
+        # The files are written to `staged`, but the binaries embed their final path, `prefix`.
         process = subprocess.run([*INSTALL_COMMAND, lock, staged, prefix], cwd=ROOT, capture_output=True, text=True)
         if process.returncode:
             stderr_tail = process.stderr.strip()[-600:]

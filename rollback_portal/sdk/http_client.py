@@ -202,8 +202,8 @@ def _send_through_runner(
         ca_pem=request.route.authority,
         client_pem=request.route.client_certificate,
     )
-    # `permit` is a last check that may stop the request. It is consulted only for a mutation, so a read that has its
-    # own `permit` is sent as one.
+    # `permit` can cancel the request just before it is sent, but the runner transport calls it only for mutations.
+    # A read with a custom `permit` is therefore sent as a mutation.
     is_read = request.read_only and permit is always_permitted
     mutation = None if is_read else runner_transport.Mutation(request.attempt_id, limits.total_seconds, permit)
 
@@ -230,6 +230,7 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
     connections.
     """
     started_at = time.monotonic()
+    # The transport takes its deadline and egress rules from this context variable, and sets `exchange.sent`.
     exchange = transport.Exchange(
         started_at + limits.total_seconds,
         permit,

@@ -82,9 +82,9 @@ def erase(person: Person, *, by: Person | System) -> Person:
     with connection.cursor() as cursor:
         cursor.execute("SET LOCAL statement_timeout = '15min'")  # scans every table, possibly years of data
         cursor.execute("SELECT changed, entries, digest FROM erase_person(%s)", [person.pk])
-        # These describe audit log entries. The digest covers all redacted ones, so that tampering can be detected.
+        # The counts are of audit log entries. The digest covers all redacted ones, so that tampering can be detected.
         newly_redacted_count, total_redacted_count, digest = cursor.fetchone()
-    person.refresh_from_db()
+    person.refresh_from_db()  # load the placeholder name that erase_person() wrote
 
     for related_manager in (person.role_assignments, person.substitutes_for, person.tokens):
         related_manager.all().delete()

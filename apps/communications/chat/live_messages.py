@@ -68,12 +68,12 @@ def schedule_refresh(event: Event) -> int:
     is_approval_card = Q(kind=LiveMessageKind.QUESTION)  # "question" is the stored name of an approval request
     subject_filter = Q()
     if event.incident_id:
-        subject_filter |= Q(notification__incident=event.incident_id, kind=LiveMessageKind.INCIDENT)
-        # The approval card of a coordinated rollback also shows its progress, which any incident event may change.
-        is_coordinated = Q(notification__approval_request__joint__isnull=False)
-        is_still_updating = Q(next_check_at__isnull=False)
         is_in_incident = Q(notification__incident=event.incident_id)
-        subject_filter |= is_approval_card & is_still_updating & is_coordinated & is_in_incident
+        subject_filter |= is_in_incident & Q(kind=LiveMessageKind.INCIDENT)
+        # The approval card of a multi-environment rollback also shows its progress, which any event may change.
+        is_multi_environment = Q(notification__approval_request__joint__isnull=False)
+        is_still_updating = Q(next_check_at__isnull=False)
+        subject_filter |= is_approval_card & is_still_updating & is_multi_environment & is_in_incident
     if event.subject_kind == "question":
         subject_filter |= is_approval_card & Q(notification__approval_request=event.subject_id)
     if not subject_filter:
@@ -164,9 +164,9 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
 
 
 def _save_result(live_message: LiveMessage, **fields: str | int | datetime | None) -> None:
-    """Save the result if the lease is still held.
+    """Save the result of refreshing a chat message, if this worker still holds its lease.
 
-    If the subject changed meanwhile or another worker took over, force an immediate refresh instead.
+    Otherwise the message may already be out of date again, so schedule another refresh at once.
     """
     queryset = LiveMessage.objects.filter(pk=live_message.pk)
     # `next_check_at` is the lease expiry, which identifies the claim.
@@ -220,9 +220,8 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
     status = group_progress.find_status(approval_request)
     title = approval_request.decision_title
     requests = group_progress.list_decided_together(approval_request)
-    withdrawn_heading = TITLE_BY_STATE["void"]
     if status is None:  # the rollback was replanned, and its new approval request has its own message
-        card = Message(title=withdrawn_heading, text=title, buttons=build_approval_buttons(requests))
+        card = Message(title=TITLE_BY_STATE[ApprovalState.VOID], text=title, buttons=build_approval_buttons(requests))
         return CardContent(card, is_final=True)
 
     # Each member is one environment's rollback. Omit the environments that this chat may not see.
@@ -237,11 +236,12 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
         heading = group.get_state_display()
     elif is_open:
         heading = _get_open_heading(requests)
-    else:  # the group still needs approval, but these requests can no longer all be voted on
-        heading = withdrawn_heading
+    else:  # the requests are decided together, so voting ends once any of them is closed
+        heading = TITLE_BY_STATE[ApprovalState.VOID]
 
     lines = [f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]
     unique_facts = dict.fromkeys(_iter_approval_facts(visible_requests, is_open))
+    # Voting is offered only if the chat may see every environment.
     buttons = build_approval_buttons(requests, shows_all=len(visible_requests) == len(requests))
     mentions = _list_pending_approver_handles(requests, connection) if is_open else []
     card = Message(
@@ -308,11 +308,13 @@ def _list_pending_approver_handles(requests: Sequence[ApprovalRequest], connecti
     """Return the mention handles of eligible approvers who have not voted yet."""
     pending_ids: set[UUID] = set()
     for request in requests:
-        needed_roles = {role for slot in list_open_slots(request) for role in slot.roles}
+        missing_votes = list_open_slots(request)
+        needed_roles = {role for missing_vote in missing_votes for role in missing_vote.roles}
         if not needed_roles:
             continue
         voter_ids = {vote.person_id for vote in request.votes.all()}
-        eligible_ids = set(get_eligible_holdings(request, sorted(needed_roles)).values_list("person_id", flat=True))
+        role_assignments = get_eligible_holdings(request, sorted(needed_roles))
+        eligible_ids = set(role_assignments.values_list("person_id", flat=True))
         pending_ids.update(eligible_ids - voter_ids)
     if not pending_ids:
         return []

@@ -70,9 +70,9 @@ class _Selection:
 
 
 def find_offers(markdown: str, surroundings: Surroundings = NO_SURROUNDINGS) -> list[Offer]:
-    """Return the ways to automate a manual step's commands: one `Offer` per provider action, rollbacks first.
+    """Suggest provider actions that could replace the shell commands in a manual playbook step, rollbacks first.
 
-    If no action matches any command, URL requests are offered as check steps instead.
+    `surroundings` are the neighbouring steps. If no command matches an action, suggest URL checks instead.
     """
     if len(markdown) > MAX_REPLACED_LENGTH:
         return []
@@ -82,8 +82,10 @@ def find_offers(markdown: str, surroundings: Surroundings = NO_SURROUNDINGS) -> 
     matches_by_action: dict[str, dict[int, Match]] = defaultdict(dict)
     for index, match in script.matches.items():
         if is_equivalent(script, index, surroundings):
-            matches_by_action[match.declaration.use][index] = match
+            action_name = match.declaration.use
+            matches_by_action[action_name][index] = match
     offers = [build_offer(script, matches, surroundings) for matches in matches_by_action.values()]
+    # Drop an offer if a command that stays manual may have been meant to run instead of it, not as well.
     safe_offers = [offer for offer in offers if not _leaves_possible_alternative(script, offer)]
     return sorted(safe_offers, key=lambda offer: offer.rolls_back, reverse=True)
 
@@ -94,36 +96,19 @@ def has_rollback_command(markdown: str) -> bool:
 
 
 def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surroundings) -> Offer:
-    """Build the suggestion to replace a script's commands with steps that use one provider action.
+    """Build the suggestion to replace a manual step's shell commands with steps that use one provider action.
 
-    Commands are identified by their index in `script.invocations`. `matches` has those that fit the action, and
-    `step_counts` maps each removed one to the number of steps that take its place.
+    `matches` has the commands that fit the action, keyed by their index in `script.invocations`.
     """
     selection = _select_steps(script, matches)
     replaced_matches = [matches[index] for index in selection.step_counts]
     first_match = replaced_matches[0]
     declaration = first_match.declaration
-
-    # Also remove, without replacement, the alternatives to those commands and the commands whose work the action does.
-    alternatives = _list_marked_alternatives(script, selection.step_counts)
-    covered = iter_covered(script, declaration, selection.step_counts)
-    dropped_indexes = [*covered, *alternatives]
-    step_counts = dict.fromkeys(dropped_indexes, 0) | selection.step_counts
-    dropped_changes = script.changing.intersection(dropped_indexes)
-    removed_changes = sorted(dropped_changes.union(selection.step_counts))  # without read-only lookups
-    # The action can make commands in neighbouring playbook steps unnecessary too.
-    neighbours = iter_covered_steps(script, declaration.command, removed_changes, surroundings)
-    covered_steps = _limit_length(script, neighbours)
-
-    notes = list(_iter_notes(replaced_matches))
-    if alternatives:
-        first_alternative = script.invocations[alternatives[0]]
-        notes.append(f"The alternative that begins with “{first_alternative.text[:60]}” is removed.")
-    for other in covered_steps:
-        notes.append(f"It also replaces the commands that it covers in “{other.step.name}”.")
+    removal = _plan_removal(script, first_match, selection.step_counts, surroundings)
+    notes = [*_iter_notes(replaced_matches), *removal.notes]
 
     title = selection.steps[0]["name"]
-    further_count = count_automated_commands(step_counts) - 1
+    further_count = count_automated_commands(removal.step_counts) - 1
     if further_count:
         title += f" and {further_count} more"
 
@@ -137,14 +122,51 @@ def build_offer(script: Script, matches: Mapping[int, Match], surroundings: Surr
         steps=tuple(selection.steps),
         provider=declaration.provider.slug,
         provider_name=declaration.provider.name,
-        commands=tuple(script.invocations[index].text for index in removed_changes),
+        commands=removal.commands,
         inputs=selection.inputs,
         destructive=is_destructive,
         rolls_back=_is_rollback(first_match),
         exact=declaration.command.exact and not needs_review and _is_sole_command(script),
         note=" ".join(notes),
-        step_counts=step_counts,
+        step_counts=removal.step_counts,
+        covered_steps=removal.covered_steps,
+    )
+
+
+@dataclass(frozen=True)
+class _Removal:
+    """What an offer removes from the playbook, with notes for the user. See `Offer` for the other fields."""
+
+    commands: tuple[str, ...]
+    step_counts: dict[int, int]
+    covered_steps: tuple[CoveredStep, ...]
+    notes: list[str]
+
+
+def _plan_removal(script: Script, match: Match, replaced: dict[int, int], surroundings: Surroundings) -> _Removal:
+    """Return the shell commands to remove: those that an action replaces, and those that it makes redundant.
+
+    `replaced` maps a command's index to the number of steps that replace it. A redundant command gets zero steps.
+    """
+    alternatives = _list_marked_alternatives(script, replaced)
+    redundant = [*iter_covered(script, match.declaration, replaced), *alternatives]
+    redundant_changes = script.changing.intersection(redundant)  # read-only commands are not listed for the user
+    listed_indexes = sorted(redundant_changes.union(replaced))
+    # The action can make commands in neighbouring playbook steps redundant too.
+    neighbours = iter_covered_steps(script, match.declaration.command, listed_indexes, surroundings)
+    covered_steps = _limit_length(script, neighbours)
+
+    notes = []
+    if alternatives:
+        first_alternative = script.invocations[alternatives[0]]
+        notes.append(f"The alternative that begins with “{first_alternative.text[:60]}” is removed.")
+    for neighbour in covered_steps:
+        notes.append(f"It also replaces the commands that it covers in “{neighbour.step.name}”.")
+    return _Removal(
+        commands=tuple(script.invocations[index].text for index in listed_indexes),
+        step_counts=dict.fromkeys(redundant, 0) | replaced,
         covered_steps=covered_steps,
+        notes=notes,
     )
 
 
@@ -154,11 +176,13 @@ def count_automated_commands(step_counts: Mapping[int, int]) -> int:
 
 
 def _is_rollback(match: Match) -> bool:
-    """Return whether the action is a rollback, or changes the release with a name or parameter that suggests one."""
+    """Return whether the provider action that matches a shell command performs a rollback."""
     action = match.declaration.action
-    if action.serves_traffic or match.declaration.command.rolls_back:
+    switches_to_rollback_target = action.serves_traffic
+    if switches_to_rollback_target or match.declaration.command.rolls_back:
         return True
-    step = build_steps(match, {})[0]  # the playbook step that would replace the command
+    # Any other action that changes the release counts if the text of its playbook step suggests a rollback.
+    step = build_steps(match, {})[0]
     parameters = step.get("with")
     name_and_parameters = f"{step['name']} {parameters}"
     return action.changes_release and bool(ROLLBACK_VALUE_RE.search(name_and_parameters))
@@ -192,34 +216,33 @@ def _find_url_checks(script: Script) -> list[Offer]:
 
 
 def _select_steps(script: Script, matches: Mapping[int, Match]) -> _Selection:
-    """Decide which of the matched commands become automated steps. `matches` is keyed by command index.
-
-    - Consecutive commands that do the same job (variants) are replaced by one set of steps.
-    - Of the branches that comments such as `# Option 2` mark as alternatives, only the first is automated.
-    - A command whose step would repeat an earlier step's name or parameters may be an unmarked alternative, so it
-      stays manual.
-    """
+    """Decide which shell commands become automated steps. `matches` has the candidates, keyed by command index."""
     selection = _Selection()
-    first_branches: dict[int, Branch] = {}  # the first matched branch in each group of alternatives
-    previous: int | None = None  # the index of the preceding change, if that was replaced
-    for index in sorted(script.changing.union(matches)):
-        if index not in matches:
-            previous = None
-            continue
+    # Comments such as `# Option 2` divide a script into alternative branches. Only the first in a group is automated.
+    first_branches: dict[int, Branch] = {}
+    for index in sorted(matches):
         inputs: dict[str, dict[str, Any]] = {}  # filled by `build_steps`
         steps = build_steps(matches[index], inputs)
         branch = script.branches[index]
         first_branch = first_branches.setdefault(branch.group, branch)
+        # A command that repeats an earlier step's name or parameters may be an unmarked alternative, and stays manual.
         is_distinct = all(_differs(step, steps[0]) for step in selection.steps)
         has_room = len(selection.steps) < MAX_OFFER_STEPS
-        if previous is not None and _is_variant(script, index, previous):
-            selection.step_counts[index] = 0  # the preceding command's steps replace this one too
+        if _repeats_previous_command(script, index, matches, selection):
+            selection.step_counts[index] = 0  # the previous command's steps replace this one too
         elif branch == first_branch and is_distinct and has_room:
             selection.steps += steps
             selection.inputs = inputs | selection.inputs
             selection.step_counts[index] = len(steps)
-        previous = index if index in selection.step_counts else None
     return selection
+
+
+def _repeats_previous_command(script: Script, index: int, matches: Mapping[int, Match], selection: _Selection) -> bool:
+    """Return whether the command before `index` was selected for automation and does the same job."""
+    for previous in reversed(range(index)):
+        if previous in script.changing or previous in matches:  # skip unrelated read-only commands
+            return previous in selection.step_counts and _is_variant(script, index, previous)
+    return False
 
 
 def _differs(step: dict[str, Any], other: dict[str, Any]) -> bool:
@@ -252,26 +275,31 @@ def _list_marked_alternatives(script: Script, step_counts: Mapping[int, int]) ->
 
 
 def _leaves_possible_alternative(script: Script, offer: Offer) -> bool:
-    """Return whether automating a rollback or a destructive command could run it alongside another of its kind.
+    """Return whether the suggested automation could run two risky commands that were meant as alternatives.
 
-    That is unsafe, because the author may have meant the two as alternatives, or the other may be for a workload that
-    the connection does not cover. `offer` is the proposed automation, and its `key` is "<connection role>.<action>".
+    For example, a script lists two ways to restore a database, and the offer automates one but leaves the other as a
+    manual step. The other command could also be for a workload that the connection does not cover.
     """
     if not offer.destructive and not offer.rolls_back:
         return False
     if offer.destructive and count_automated_commands(offer.step_counts) > 1:
-        return True
+        return True  # both would be automated
 
     replaced_indexes = offer.step_counts.keys()
-    remaining = script.changing.difference(replaced_indexes)  # indexes of the changes that stay manual
-    for index in remaining.intersection(script.matches):  # those that some provider action recognises
-        declaration = script.matches[index].declaration
-        is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
-        is_same_action = declaration.use == offer.key
-        is_same_role = offer.key.startswith(f"{declaration.role}.")
-        if is_same_action or (is_destructive and is_same_role):
+    manual_indexes = script.changing.difference(replaced_indexes)  # `changing` omits read-only commands
+    for index in manual_indexes:
+        if index in script.matches and _conflicts_with(offer, script.matches[index]):
             return True
-    return offer.destructive and any(_rolls_back_data(script.invocations[index]) for index in remaining)
+    return offer.destructive and any(_rolls_back_data(script.invocations[index]) for index in manual_indexes)
+
+
+def _conflicts_with(offer: Offer, match: Match) -> bool:
+    """Return whether the matched command uses the offer's action, or is destructive on the same connection."""
+    declaration = match.declaration
+    is_same_action = declaration.use == offer.key  # both have the form "<connection role>.<action>"
+    is_same_connection = offer.key.startswith(f"{declaration.role}.")
+    is_destructive = declaration.action.risk is Risk.DESTRUCTIVE
+    return is_same_action or (is_destructive and is_same_connection)
 
 
 def _rolls_back_data(invocation: Invocation) -> bool:
@@ -280,7 +308,7 @@ def _rolls_back_data(invocation: Invocation) -> bool:
 
 
 def _limit_length(script: Script, candidates: Iterator[CoveredStep]) -> tuple[CoveredStep, ...]:
-    """Return the leading candidates whose text, together with the script's, fits within `MAX_REPLACED_LENGTH`."""
+    """Return as many neighbouring steps as fit, given that the new step keeps their text along with the script's."""
     length = len(script.markdown)
     covered_steps = []
     for covered in candidates:
@@ -308,20 +336,13 @@ def _iter_notes(matches: Sequence[Match]) -> Iterator[str]:
 
     They say which connection the action needs, and how it differs from the commands.
     """
-    first_match = matches[0]
-    declaration = first_match.declaration
-    providers = " or ".join(list_provider_names(declaration))
-    settings = []
-    for setting in declaration.provider.settings:
-        if value := get_known_value(first_match, setting.name):
-            settings.append(f"{setting.label.lower()} {value}")
-    details = f" ({', '.join(settings)})" if settings else ""
+    declaration = matches[0].declaration  # all matches are for the same action
     yield f"Acts on the environment's {declaration.role} connection."
-    yield f"The command is for {providers}{details}."
+    yield _describe_provider(matches[0])
 
     titles = _deduplicate(format_title(match) for match in matches)
     if declaration.action.serves_traffic:  # the action switches the live release
-        if len(titles) > 1:
+        if len(titles) > 1:  # the commands may be for several workloads
             other_titles = "; ".join(titles[1:MAX_LISTED])
             yield f"This step also says: {other_titles}. The action rolls back only what the connection covers."
         yield "The rollback target is chosen for each incident."
@@ -335,6 +356,17 @@ def _iter_notes(matches: Sequence[Match]) -> Iterator[str]:
 
     commands = [match.declaration.command for match in matches]
     yield from _deduplicate(command.note for command in commands if command.note)
+
+
+def _describe_provider(match: Match) -> str:
+    """Return a sentence that names the command's provider and any connection settings that the command specifies."""
+    providers = " or ".join(list_provider_names(match.declaration))
+    settings = []
+    for setting in match.declaration.provider.settings:
+        if value := get_known_value(match, setting.name):
+            settings.append(f"{setting.label.lower()} {value}")
+    details = f" ({', '.join(settings)})" if settings else ""
+    return f"The command is for {providers}{details}."
 
 
 def _deduplicate(texts: Iterable[str]) -> list[str]:

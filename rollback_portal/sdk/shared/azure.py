@@ -76,13 +76,13 @@ def get_cloud(access: ConnectionConfig) -> Cloud:
 
 
 def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
-    """Return the app registration if the connection signs in with the portal's identity instead of a secret."""
+    """Return the Azure app that the portal's own federated identity signs in as, or () if a client secret is used."""
     if _get_client_secret(access):
         return ()
     client_id = access.settings.get("azure_client_id", "").strip().lower().replace("-", "")
     is_guid = re.fullmatch(r"[0-9a-f]{32}", client_id)
     if not is_guid:
-        # Any other form could refer to any app registration. An empty ID is treated as matching all of them.
+        # The app cannot be identified, so assume that it could be any app. An empty ID is the wildcard.
         client_id = ""
     return (Account.from_names("Azure federated credential", client_id=client_id),)
 
