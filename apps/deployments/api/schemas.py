@@ -137,17 +137,19 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         show_internal = release_visibility.includes(get_scope(environment))
         live = environment.live if show_internal else None
 
-        # After a rollback, a pin blocks other versions; at most one is open. The deploy gate always enforces it (API
-        # field `held`). If `pin.holds` is set, the hosting provider enforces it too (API field `pinned`).
+        # After a rollback, a pin blocks the deployment of other versions. At most one is open.
         gate_pin = None
         provider_pin = None
         if show_internal and environment.open_pins:
             pin = environment.open_pins[0]
-            if pin.holds:
-                provider_pin = EnvironmentPin(version=get_held_deployment(environment, pin).version, since=pin.since)
+            is_enforced_by_provider = pin.holds
+            if is_enforced_by_provider:
+                provider_version = get_held_deployment(environment, pin).version
+                provider_pin = EnvironmentPin(version=provider_version, since=pin.since)
+            # The portal's deploy gate enforces every pin.
             gate_pin = EnvironmentPin(version=pin.deployment.version, since=pin.since)
 
-        # Where else the release that is live here has been rolled back.
+        # The rollback, in another environment, of the release that is still live here.
         origin = get_rollback_origin(environment, release_visibility) if show_internal else None
 
         # `source_name` names the prerequisite environment, in which a release must be verified first.
@@ -333,6 +335,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
         # Eligibility is whether it qualifies as a rollback target; availability is whether it can still be deployed.
         eligibility = get_eligibility(deployment)
         availability = get_stored_availability(deployment)
+        # "seen" lists the environment variables that the hosting provider reported, without their values.
         reported_variables = deployment.variables.get("seen") if deployment.variables else None
         return cls(
             id=deployment.pk,
@@ -348,7 +351,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
             author=deployment.author,
             summary=deployment.summary,
             deployed_at=deployment.deployed_at,
-            good=deployment.good,
+            good=deployment.good,  # True is known good, False is known bad, None is unmarked
             verification=DeploymentVerification.model_validate(deployment.verification),
             target_status=DeploymentTargetStatus(
                 state=eligibility.status,

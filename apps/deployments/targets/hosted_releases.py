@@ -59,14 +59,15 @@ def list_importable(environment: Environment) -> ImportCandidates:
 def _list_earlier_releases(host_report: HostReport) -> list[HostedDeployment]:
     """Return the provider's recent releases that precede the live one, latest first."""
     live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
-    until = live.created_at if live and live.created_at else timezone.now()
-    since = timezone.now() - MAX_RELEASE_AGE
-    releases = list(dict.fromkeys(host_report.deployments.values()))  # a release can have several references
+    window_end = live.created_at if live and live.created_at else timezone.now()
+    window_start = timezone.now() - MAX_RELEASE_AGE
+    # Remove duplicates: the report lists a release once for each of its references.
+    releases = list(dict.fromkeys(host_report.deployments.values()))
 
     earlier_releases = []
     for position, release in enumerate(releases):
         if release.created_at:
-            is_earlier = since < release.created_at <= until
+            is_earlier = window_start < release.created_at <= window_end
         else:  # fall back to the provider's order, which is latest first
             is_earlier = live is not None and position > releases.index(live)
         if is_earlier and release is not live:
@@ -105,13 +106,14 @@ def import_releases(environment: Environment, references: Collection[str], *, by
 def _store_as_good(
     environment: Environment, releases: list[HostedDeployment], host_report: HostReport, by: Person
 ) -> list[Deployment]:
+    """Store each of the hosting provider's releases as a known-good deployment."""
     locked_env = lock_environment(environment)
-    confirm_deployments(locked_env, host_report)
+    confirm_deployments(locked_env, host_report)  # first match the existing deployments to the provider's list
     deployments = []
     for release in releases:
         deployment = get_or_create_listed(locked_env, release, host_report)
         deployment.good = True
-        deployment.served_at = deployment.served_at or release.created_at
+        deployment.served_at = deployment.served_at or release.created_at  # assume that it went live when created
         deployment.save(update_fields=["good", "served_at"])
         record_event(
             events.MARKED_GOOD, deployment, by=by, reason=MARKED_GOOD_REASON, **get_deployment_names(deployment)

@@ -26,12 +26,13 @@ def iter_checks(definition: Definition) -> Iterator[tuple[str, str, Check]]:
 
 
 def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report provider checks that no provider in that role implements."""
+    """Report checks whose `use` value (“<connection role>.<check>”) no provider implements."""
     known_uses = {use for use, _ in catalogue.checks_by_use}
     if not known_uses and not catalogue.actions_by_use:
         return  # an empty catalogue gives nothing to validate against
     for path, subject, check in iter_checks(definition):
-        use, role = check.use, check.role
+        use = check.use
+        role = check.role
         if not use or catalogue.get_checks(use):
             continue
         role_checks = sorted(known_use for known_use in known_uses if known_use.startswith(f"{role}."))
@@ -47,25 +48,30 @@ def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) ->
 def check_provider_parameters(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report checks whose parameters or time window no provider accepts."""
     for path, subject, check in iter_checks(definition):
-        provider_checks = catalogue.get_checks(check.use)
+        provider_checks = catalogue.get_checks(check.use)  # one for each provider that implements the check
         reasons = [_get_parameter_error(check, provider_check) for provider_check in provider_checks]
-        if provider_checks and all(reasons):
+        if provider_checks and all(reasons):  # every provider rejects it, so report the first as an example
             parameters = provider_checks[0].check.list_parameters()
             accepted_names = ", ".join(parameter.name for parameter in parameters) or "none"
             message = f"{subject} has invalid parameters: {reasons[0]}"
             yield error("wrong_check", path, message, f"Parameters of {check.use}: {accepted_names}.")
 
 
-def check_row_count_position(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report row count checks that are outside the run or precede its first change.
-
-    They compare with baseline counts, which are taken just before the first change and last only for the run.
-    """
-    row_count_check_ids = set()  # in the form “<connection role>.<check>”
+def _get_row_count_check_ids(catalogue: Catalogue) -> set[str]:
+    """Return the IDs (“<connection role>.<check>”) of the checks that count rows."""
+    check_ids = set()
     for check_id, provider_checks in catalogue.checks_by_use:
-        counts_rows = any(provider_check.check.counts for provider_check in provider_checks)
-        if counts_rows:
-            row_count_check_ids.add(check_id)
+        if any(provider_check.check.counts for provider_check in provider_checks):
+            check_ids.add(check_id)
+    return check_ids
+
+
+def check_row_count_position(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Report row count checks that have no baseline to compare with.
+
+    The baseline is taken just before the first step that makes a change, and is available until the last step ends.
+    """
+    row_count_check_ids = _get_row_count_check_ids(catalogue)
     change_indexes = [index for index, step in enumerate(definition.steps) if not isinstance(step, CheckStep)]
 
     for path, subject, check in iter_checks(definition):
@@ -107,8 +113,11 @@ def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
     if not has_placeholders:
         errors = provider_check.provider.validate_check(ActionCall(check.name, check.parameters))
         return errors[0] if errors else ""
+    return _get_literal_parameter_error(check, provider_check)  # the provider cannot validate an incomplete call
 
-    # The provider cannot validate an incomplete call, so validate the literal values one by one.
+
+def _get_literal_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
+    """Return the error for the first invalid or unknown parameter, or "". Values with placeholders are skipped."""
     declared = {parameter.name: parameter for parameter in provider_check.check.list_parameters()}
     values = match_keys(check.parameters, declared)
     for name, parameter in declared.items():

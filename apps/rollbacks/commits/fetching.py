@@ -91,6 +91,7 @@ def _store(comparison: Comparison, **fields: object) -> None:
 
 
 def _fetch(comparison: Comparison) -> dict[str, object]:
+    """Ask the repository's provider which commits a rollback removes and adds, and return them as JSON data."""
     link = get_repository_links().filter(environment_id=comparison.environment_id).select_related("connection").first()
     if link is None:
         raise ProviderError("The repository was disconnected.")

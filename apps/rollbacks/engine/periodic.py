@@ -58,24 +58,28 @@ class TaskRunner:
         return self.task.interval_seconds
 
     def _run_when_due(self) -> None:
-        """Call the task when it has work, and now and then regardless, in case its due conditions miss some."""
-        skip_until = _get_skip_deadline()
+        """Call the task whenever the due-check thread reports work, or its last call had failures.
+
+        With `runs_when_idle`, also call it occasionally without such a report, in case the check misses work.
+        """
+        next_idle_run_at = _get_skip_deadline()
         while not self.stopping.is_set():
-            # Another thread evaluates the conditions, then sets `is_due` and `checked`. If it is late, assume work.
+            # The due-check thread stores its result in `self.is_due`, then sets the `checked` event.
             check_arrived = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
             if self.stopping.is_set():
                 return
             has_failures = bool(self.task.tracker.failures)
-            is_due = self.is_due or has_failures or not check_arrived
-            was_skipped_too_long = self.task.runs_when_idle and time.monotonic() >= skip_until
-            if is_due or was_skipped_too_long:
+            may_have_work = self.is_due or has_failures or not check_arrived
+            needs_idle_run = self.task.runs_when_idle and time.monotonic() >= next_idle_run_at
+            if may_have_work or needs_idle_run:
                 did_work = self._call()
-                if did_work and not is_due:
+                if did_work and not may_have_work:
                     logger.warning("Periodic task “%s” found work that its due conditions missed.", self.task.name)
-                skip_until = _get_skip_deadline()
+                next_idle_run_at = _get_skip_deadline()
             self.checked.clear()
 
     def _call(self) -> object:
+        """Call the task once and return its result, which is truthy if it did work. Errors are logged, not raised."""
         task = self.task
         try:
             with task.tracker.track_pass():
@@ -118,17 +122,20 @@ def build_threads(tasks: Sequence[PeriodicTask], stopping: threading.Event) -> l
     """Return the unstarted threads that run `tasks` until `stopping` is set."""
     runners = [TaskRunner(task, stopping) for task in tasks]
     threads = [threading.Thread(target=runner.run, name=runner.task.name, daemon=True) for runner in runners]
+
+    # One more thread checks which tasks have work, with a single query for all tasks that share an interval.
     runners_by_interval = defaultdict(list)
     for runner in runners:
         if runner.task.due_conditions:
             runners_by_interval[runner.task.interval_seconds].append(runner)
-    if checks := [DueCheck(interval, group) for interval, group in runners_by_interval.items()]:
+    checks = [DueCheck(interval, group) for interval, group in runners_by_interval.items()]
+    if checks:
         threads.append(threading.Thread(target=_run_checks, args=(checks, stopping), name="due checks", daemon=True))
     return threads
 
 
 def _run_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
-    """Run each check at its interval. The thread keeps its connection, on which the statements stay prepared."""
+    """Run each check at its interval until shutdown, on one database connection to reuse prepared statements."""
     try:
         while True:
             check = min(checks, key=lambda check: check.next_at)
@@ -140,7 +147,7 @@ def _run_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
         connections.close_all()
         for check in checks:
             for runner in check.runners:
-                runner.checked.set()  # so that it notices the shutdown now
+                runner.checked.set()  # wake the waiting runner, so that it notices the shutdown
 
 
 def _get_skip_deadline() -> float:

@@ -46,22 +46,28 @@ class FreezeRow:
     resuming_runs: list[BlockedRun]
 
 
+def _list_visible_unfinished_runs(request: Request) -> list[BlockedRun]:
+    """Return the rollbacks that a freeze could block, if the user can see any of their environments."""
+    return [
+        run
+        for run in list_freezable_runs(request.organisation.pk)
+        if any(can_see(request.person, environment) for environment in run.environments)
+    ]
+
+
 @require_http_methods(["GET", "POST"])
 def freeze_list(request: Request) -> HttpResponse:
-    """List the freezes; a POST creates one."""
+    """List the freezes, which block rollbacks, and the pins, which block deployments. A POST creates a freeze."""
     permissions.may_see_freezes(request.person).raise_if_denied()
     form = FreezeForm(request.person, request.POST or None, initial=request.GET.dict())
     if form.is_valid() and form.create():
         return redirect("freezes:list")
+
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
     active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
-    unfinished_runs = []
-    if active:
-        for run in list_freezable_runs(request.organisation.pk):
-            if any(can_see(request.person, environment) for environment in run.environments):
-                unfinished_runs.append(run)
+    unfinished_runs = _list_visible_unfinished_runs(request) if active else []
     context = {
         "form": form,
         "freeze_rows": [_build_row(request, freeze, unfinished_runs, active) for freeze in active],

@@ -91,7 +91,7 @@ def resolve_playlist_url(access: ConnectionConfig, uri: str) -> PlaylistLocation
     parts = urlsplit(uri)
     if uri.startswith(f"{base_url}/"):
         return PlaylistLocation(base_url, uri.removeprefix(base_url))
-    uses_default_host = not access.base_url
+    uses_default_host = not access.base_url  # a connection with a custom base URL trusts only that URL
     is_mux_url = parts.scheme == "https" and (parts.hostname or "").endswith(".mux.com")
     if uses_default_host and is_mux_url:
         path = f"{parts.path}?{parts.query}" if parts.query else parts.path

@@ -64,7 +64,7 @@ def _check_branch(branch: Record, branches: list[Record]) -> list[Finding]:
         message = f"{branch['name']} is protected, so Neon may reject a restore. Check the project settings."
         findings.append(Finding("warning", message, "protected"))
     children = [child["name"] for child in branches if dig(child, "parent_id") == branch["id"]]
-    if children:
+    if children:  # a restore preserves the current state as a new branch
         message = f"A restore moves these child branches under the preserved branch: {', '.join(children[:5])}."
         findings.append(Finding("ok", message, "children"))
     return findings

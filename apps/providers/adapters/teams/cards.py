@@ -35,15 +35,18 @@ def wrap_in_activity(card: dict[str, object]) -> dict[str, object]:
     }
 
 
-def build_card(message: Message) -> dict[str, object]:
-    """Build a message's card. Buttons are links only; a URL on the last line becomes a button."""
-    # The text must have more than the URL, or the card would be left empty.
+def _convert_trailing_url(message: Message) -> Message:
+    """Turn a URL on the last line into a button, unless the message has buttons already or no other text."""
     text, _, last_line = message.text.rstrip().rpartition("\n")
-    ends_with_link = bool(text and URL_RE.fullmatch(last_line))
-    if ends_with_link and not message.buttons:
-        link_button = Button(OPEN_BUTTON_LABEL, "open", url=last_line)
-        message = replace(message, text=text, buttons=(link_button,))
+    if message.buttons or not text or not URL_RE.fullmatch(last_line):
+        return message
+    link_button = Button(OPEN_BUTTON_LABEL, "open", url=last_line)
+    return replace(message, text=text, buttons=(link_button,))
 
+
+def build_card(message: Message) -> dict[str, object]:
+    """Build a message's Adaptive Card. Buttons without a URL are omitted."""
+    message = _convert_trailing_url(message)
     mentions = _parse_mentions(message.mentions)
     buttons = [
         {"type": OPEN_URL_ACTION, "title": button.text, "url": button.url} for button in message.buttons if button.url

@@ -68,7 +68,7 @@ def classify_error(access: ConnectionConfig, response: Response, operation: str,
 
     `secret` is never quoted from Vercel's error text. A 402 means a plan limit.
     """
-    # Pass the secret as a credential, so that it is redacted before truncation can cut it in half and expose a part.
+    # Credentials are redacted before the text is truncated. Add the secret to them, so that no fragment of it leaks.
     access_with_secret = replace(access, credentials={**access.credentials, "request_secret": secret})
     error_text = API.extract_error_text(access_with_secret, response)
     if secret and secret in error_text:  # too short to be redacted
@@ -99,13 +99,14 @@ def format_alias_readings(deployments_by_alias: Mapping[str, object], target: st
 def verify_switch(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Convert an observation into a verification with one reading per production alias."""
+    """Report whether every production alias (domain) serves the target deployment, with a status line for each."""
     target = call.parameters["deployment"]
     deployments_by_alias = dict(observation.readings)
     deployments_by_alias.pop("moving to", None)  # the target of a switch in progress, not an alias
     lines = format_alias_readings(deployments_by_alias, target)
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, f"All production domains serve {target}.", lines)
+    # Another deployment is live and no switch is running, so Vercel's job may have failed.
     if observation.state is ObservedState.OTHER and not observation.in_progress:
         failure = _detect_failed_job(access, call)
         if failure:

@@ -70,16 +70,19 @@ class Application(HoldTarget):
         """Whether a sync is queued, running or waiting for a retry."""
         return self.body.get("operation") is not None
 
-    def describe_scope(self) -> str:
-        """Describe what else turning off auto-sync affects: a few workloads by name, and counts by kind of the rest."""
+    def _summarise_other_resources(self) -> list[str]:
+        """Return the names of the first few other workloads, then counts of everything else, such as "Service (2)"."""
         other_resources = self._list_other_resources()
         workload_kinds = {*WORKLOAD_TITLES, "Application"}
         workloads = [entry for entry in other_resources if entry.get("kind") in workload_kinds]
         names = [_format_resource(entry) for entry in workloads[:MAX_LISTED_WORKLOADS]]
-        remaining = [entry for entry in other_resources if _format_resource(entry) not in names]
-        counts = Counter(str(entry.get("kind")) for entry in remaining)
-        labels = names + [f"{kind} ({count})" for kind, count in sorted(counts.items())]
+        unnamed = [entry for entry in other_resources if _format_resource(entry) not in names]
+        counts = Counter(str(entry.get("kind")) for entry in unnamed)
+        return names + [f"{kind} ({count})" for kind, count in sorted(counts.items())]
 
+    def describe_scope(self) -> str:
+        """Describe which other resources are affected by turning off auto-sync."""
+        labels = self._summarise_other_resources()
         coverage = ""
         if labels:
             coverage = ", which also covers " + ", ".join(sanitise_text(label) for label in labels)
@@ -97,10 +100,10 @@ class Application(HoldTarget):
         """Terminate a running or retrying sync like `argocd app terminate-op`, or withdraw one that has not started."""
         phase = self._last_sync.get("phase")
         if not self.is_syncing or phase == "Terminating":
-            return {}
+            return {}  # nothing to patch
         if phase == "Running":
             return {"status": {"operationState": {"phase": "Terminating"}}}
-        return {"operation": None}
+        return {"operation": None}  # deletes the request for a sync that has not started
 
     def may_hold_other_workloads(self) -> bool:
         """Return whether another workload may be rolled back too, and so still need auto-sync to stay off.
@@ -124,15 +127,12 @@ class Application(HoldTarget):
         return _is_ignored(child_rules, AUTOMATED_FIELD)
 
     def list_risks(self, access: ConnectionConfig) -> list[str]:
-        """Return warnings if this Application's owner, usually an ApplicationSet, could overwrite a rollback's changes.
-
-        A rollback turns off auto-sync, and adds "hold" annotations that record how to turn it on again.
-        """
+        """Return warnings if this Application's owner could turn auto-sync back on or erase the rollback's record."""
         metadata = self.body["metadata"]
         owners = metadata.get("ownerReferences")
         if not owners:
             return []
-        owner = owners[0]
+        owner = owners[0]  # usually the ApplicationSet that generated it
         owner_name = f"{owner['kind']} {owner['name']}"
         revert_risk = (
             f"{owner_name} may turn auto-sync for {self.title} on again within seconds, which reverts the rollback."
@@ -152,7 +152,15 @@ class Application(HoldTarget):
         rules = [rule for rule in all_rules if rule.get("name") in (None, "", metadata["name"])]
         if not _is_ignored(rules, AUTOMATED_FIELD):
             return [f"{revert_risk} Its ignoreApplicationDifferences does not list /spec/syncPolicy."]
+        return self._list_annotation_risks(application_set, rules, owner_name)
 
+    def _list_annotation_risks(
+        self, application_set: object, rules: list[dict[str, Any]], owner_name: str
+    ) -> list[str]:
+        """Warn if the ApplicationSet would remove the annotations that record how to turn auto-sync on again.
+
+        It keeps those that its `preservedFields` lists, and those that one of its ignore `rules` covers.
+        """
         preserved = dig(application_set, "spec", "preservedFields", "annotations") or ()
         annotations = (SUSPENDED_ANNOTATION, HOLDS_ANNOTATION)
         if all(key in preserved or _is_ignored(rules, ("metadata", "annotations", key)) for key in annotations):
@@ -179,28 +187,30 @@ class Application(HoldTarget):
         return self.read_git_state(access).revision if is_synced else self._last_synced_revision
 
     def is_rolled_back_revision(self, git_state: GitState) -> bool | None:
-        """Return whether Git is still at the revision that was rolled back, or None if that is unknown.
-
-        The base class compares Git with the revision recorded at rollback time. Argo CD's last sync is checked too,
-        because no revision may have been recorded, or someone may have synced manually since.
-        """
+        """Return whether Git is still at the revision that was rolled back, or None if that is unknown."""
+        # The base class checks the revision recorded at rollback time. That may be missing, or outdated after a
+        # manual sync, so also use Argo CD's last sync when it is known.
         if not git_state.revision or not self._last_synced_revision:
             return super().is_rolled_back_revision(git_state)
-        if git_state.revision == self._last_synced_revision and not self._is_synced:
-            return True  # the cluster has changed since the last sync, but Git has not
+        is_git_unchanged = git_state.revision == self._last_synced_revision
+        if is_git_unchanged and not self._is_synced:
+            return True  # only the cluster has changed since the last sync, as it does in a rollback
         # The last sync shows no sign of a rollback, so treat an unknown result as False.
         return bool(super().is_rolled_back_revision(git_state))
 
     def verify_sync(self, access: ConnectionConfig, since: datetime | None) -> Verification:
-        """Verify that Argo CD has synced the current Git revision. If it failed before `since`, wait for a retry."""
+        """Verify that Argo CD has synced the current Git revision.
+
+        A failed sync is final only if it ended after `since`. An earlier one may still be retried.
+        """
         git_state = self.read_git_state(access)
         phase = self._last_sync.get("phase")
         has_tried_revision = git_state.revision == self._last_synced_revision and not self.is_syncing
-        # In an app of apps, a parent without self-heal stays out of sync while its child's auto-sync is turned off.
-        # A successful sync of this revision is therefore enough for a parent.
-        is_parent = self.depth > 0
-        is_synced_parent = is_parent and has_tried_revision and phase == "Succeeded"
-        is_up_to_date = self._is_synced or is_synced_parent
+        is_up_to_date = self._is_synced
+        manages_other_applications = self.depth > 0
+        if manages_other_applications and has_tried_revision and phase == "Succeeded":
+            # Without self-heal, a parent shows as out of sync for as long as its child's auto-sync is turned off.
+            is_up_to_date = True
         if is_up_to_date and git_state.revision and not self.is_syncing:
             return Verification(VerificationStatus.SATISFIED, f"{self.title} has synced {git_state.description}.")
 
@@ -281,8 +291,8 @@ def get_tracking_name(resource: dict[str, object]) -> str:
 def fetch_application(access: ConnectionConfig, tracking_name: str, resource: dict[str, object]) -> Application:
     """Fetch the Application that tracks `resource`. Raises ApplicationUnavailableError, or another ProviderError.
 
-    `tracking_name` is "<name>" or "<namespace>_<name>". Without a namespace there or in the settings, use the first of
-    Argo CD's usual namespaces that RBAC lets us read.
+    `tracking_name` is "<name>" or "<namespace>_<name>". If neither it nor the settings give a namespace, Argo CD's
+    default namespaces are tried in order. Only an access error moves on to the next one.
     """
     tracking_namespace, _, name = tracking_name.rpartition("_")
     explicit_namespace = tracking_namespace or str(access.settings.get(NAMESPACE_SETTING) or "").strip()
@@ -323,6 +333,7 @@ def _explain_unavailable(access: ConnectionConfig, namespace: str, denied_path: 
 
 
 def _is_entry_for(entry: dict[str, object], resources: Iterable[dict[str, object]]) -> bool:
+    """Return True if an entry in an Application's `status.resources` refers to one of these Kubernetes objects."""
     return any(
         entry.get("kind") == resource.get("kind")
         and entry.get("namespace") == dig(resource, "metadata", "namespace")
