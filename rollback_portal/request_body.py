@@ -76,7 +76,7 @@ class LimitedReceiver:
         previous_bytes = self.received_bytes
         self.received_bytes += len(chunk)
         if self.received_bytes > self.limit and not self.upload_checked:
-            # Some requests qualify for a higher limit. Look it up once, and only when it matters.
+            # Uploads, webhooks and runner requests may be larger. Look up their limit once, and only when it matters.
             self.upload_checked = True
             higher_limit = await sync_to_async(_resolve_limit, thread_sensitive=False)(self.scope)
             if higher_limit:

@@ -151,7 +151,7 @@ def split_query(query: str) -> list[str]:
 
 def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage, page_param: str) -> ListPage:
     """Return `base_page` with the rows, counts and navigation links of the paginator's page."""
-    # A new search keeps other filters, but resets every list's page number and the anchor (the row to jump to).
+    # The search form resubmits these. It drops the page number of every list, and the anchor (the row to jump to).
     preserved_params = [
         (name, str(value))
         for name, value in request.GET.items()
@@ -159,7 +159,7 @@ def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage
     ]
     previous_url = next_url = ""
     if page.has_previous():
-        previous_number = page.number - 1 if page.number > 2 else ""  # the first page has no page parameter
+        previous_number = "" if page.number == 2 else page.number - 1  # "" drops the parameter, for the first page
         previous_url = update_query_string(request, **{page_param: previous_number, ANCHOR_PARAM: ""})
     if page.has_next():
         next_url = update_query_string(request, **{page_param: page.number + 1, ANCHOR_PARAM: ""})

@@ -13,7 +13,7 @@ def authorise_runner(
 ) -> None:
     """Raise InvalidInputError if the connection has a runner that the environment may not use.
 
-    `is_new` means that the environment is being created, in which case access may be requested instead.
+    An environment that is being created (`is_new`) may get an approval request for the runner instead of the error.
     """
     if connection.runner_id:
         reference = environment.to_ref()

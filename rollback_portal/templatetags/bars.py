@@ -175,7 +175,7 @@ def _render_text(x: float, y: int, content: SafeString, css: str = "", anchor: s
 def _render_top_labels(
     now: datetime, healthy: datetime | None, now_x: float, healthy_x: float | None, now_label: str
 ) -> SafeString:
-    """Render the "now" and "healthy" labels, with separate desktop and phone layouts if they are close together."""
+    """Render the labels for now and the projected recovery (`healthy`), with a phone variant if they would overlap."""
     if healthy_x is None or healthy is None:
         return _render_now_label(now, now_x, label=now_label)
     wide = _render_label_pair(now, healthy, now_x, healthy_x, LABEL_WIDTH)
@@ -255,6 +255,7 @@ def _render_end_labels(start: datetime, end: datetime) -> SafeString:
 def _build_rail_aria_label(
     start: datetime, end: datetime, now_text: str, target: datetime | None, healthy: datetime | None
 ) -> str:
+    """Describe the recovery timeline for screen readers. `end` is the deadline, `healthy` the projected recovery."""
     facts = [
         f"Started {timezone.localtime(start):%H:%M} {times.get_zone_name(start)}",
         now_text,

@@ -30,11 +30,7 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
 
     `start` is the date on which the series begins. Raises ParseError for an unsupported rule.
     """
-    raw_parts = rule.upper().removesuffix(";").split(";")
-    parts = dict(part.split("=") for part in raw_parts if RULE_PART_RE.fullmatch(part))
-    has_invalid_or_repeated_part = len(parts) != len(raw_parts)
-    if has_invalid_or_repeated_part or not _is_supported(parts, start):
-        raise ParseError(f"Unsupported recurrence rule “{excerpt(rule)}”. Add each date as a separate event.")
+    parts = _parse_rule(rule, start)
     if "UNTIL" in parts:
         until = parse_date(parts["UNTIL"][: len("YYYYMMDD")])
         latest = min(latest, until)
@@ -43,10 +39,10 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
 
     if parts["FREQ"] == "YEARLY":
         years = range(start.year, latest.year + 1, interval)
-        if count is None:  # COUNT includes occurrences before `earliest`, so those years can be skipped only without it
+        if count is None:  # with COUNT, earlier years must be expanded too, because their dates use up the count
             years = _skip_below(years, earliest.year)
-        days = (day for day in _iter_yearly_days(parts, start, years) if day >= start)
-        return [day for day in islice(days, count) if earliest <= day <= latest]
+        series = (day for day in _iter_yearly_days(parts, start, years) if day >= start)
+        return [day for day in islice(series, count) if earliest <= day <= latest]
 
     # Daily and weekly dates are calculated directly. dateutil would iterate from `start`, which may be centuries ago.
     step_days = interval * DAYS_PER_PERIOD[parts["FREQ"]]
@@ -54,6 +50,16 @@ def expand_rule(rule: str, start: date, earliest: date, latest: date) -> list[da
     if count is not None:
         ordinals = ordinals[:count]
     return [date.fromordinal(ordinal) for ordinal in _skip_below(ordinals, earliest.toordinal())]
+
+
+def _parse_rule(rule: str, start: date) -> dict[str, str]:
+    """Return an RRULE's NAME=value parts. Raises ParseError if the rule is malformed or unsupported."""
+    raw_parts = rule.upper().removesuffix(";").split(";")
+    parts = dict(part.split("=") for part in raw_parts if RULE_PART_RE.fullmatch(part))
+    has_invalid_or_repeated_part = len(parts) != len(raw_parts)
+    if has_invalid_or_repeated_part or not _is_supported(parts, start):
+        raise ParseError(f"Unsupported recurrence rule “{excerpt(rule)}”. Add each date as a separate event.")
+    return parts
 
 
 def _skip_below(numbers: range, minimum: int) -> range:

@@ -126,12 +126,14 @@ class Entry:
 def build_entry(event: Event) -> Entry:
     """Convert an event to an entry. A leading actor name is moved from the text to `actor`."""
     note_text = NoteDetails.parse(event.details).note if event.kind == NOTE_ADDED.name else ""
-    text = event.text
-    starts_with_actor = bool(event.actor_name) and text.startswith(f"{event.actor_name} ")
-    if starts_with_actor:
-        text = text.removeprefix(f"{event.actor_name} ")
+    actor_prefix = f"{event.actor_name} "
+    starts_with_actor = bool(event.actor_name) and event.text.startswith(actor_prefix)
     if note_text:
-        text = "added a note"
+        text = "added a note"  # the note itself is displayed separately
+    elif starts_with_actor:
+        text = event.text.removeprefix(actor_prefix)
+    else:
+        text = event.text
     icon = next((icon_name for prefix, icon_name in ICONS if event.kind.startswith(prefix)), "info")
     return Entry(
         id=str(event.seq),
@@ -142,7 +144,7 @@ def build_entry(event: Event) -> Entry:
         text=text,
         note=note_text,
         visibility=event.visibility,
-        merged_from=getattr(event, "merged_from", None) or "",
+        merged_from=getattr(event, "merged_from", None) or "",  # annotated on events of a merged duplicate incident
     )
 
 
@@ -225,31 +227,30 @@ def _build_entries(
     """
     if not audience.startswith(INTERNAL):  # notes are internal
         return [build_entry(event) for event in events]
-    unlisted_notes = {}
+    notes_by_id = {}
     if filters is None or filters.includes_notes:
-        unlisted_notes = _load_notes(
-            incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page
-        )
+        notes_by_id = _load_notes(incident_id, audience, events, is_first_page=is_first_page, is_last_page=is_last_page)
 
     entries = []
     for event in events:
-        note = unlisted_notes.get(event.subject_id) if event.subject_kind == "note" else None
+        note = notes_by_id.pop(event.subject_id, None) if event.subject_kind == "note" else None
         if note is None:
             entries.append(build_entry(event))
-            continue
-        del unlisted_notes[event.subject_id]
-        if note.backdated:
-            unlisted_notes[event.subject_id] = note  # requeue it in event order, to be listed below
+        elif note.backdated:
+            notes_by_id[event.subject_id] = note  # added below; reinserting keeps equal times in event order
         else:
             entries.append(replace(build_entry(event), note=note.text, source_note=note))
 
-    # Only backdated notes remain. The search was applied to the events, but not yet to these.
-    query = filters.query if filters else ""
-    backdated = [note for note in unlisted_notes.values() if _matches_query(note, query)]
-    entries += [_build_backdated_entry(note) for note in backdated]
-    if backdated:
-        entries.sort(key=lambda entry: (entry.at, entry.seq), reverse=True)
-    return entries
+    backdated_notes = notes_by_id.values()  # the loop removed all others
+    return _merge_backdated_notes(entries, backdated_notes, query=filters.query if filters else "")
+
+
+def _merge_backdated_notes(entries: list[Entry], notes: Iterable[Note], query: str) -> list[Entry]:
+    """Return the entries plus one for each note that matches the search query, newest first."""
+    note_entries = [_build_backdated_entry(note) for note in notes if _matches_query(note, query)]
+    if not note_entries:
+        return entries
+    return sorted(entries + note_entries, key=lambda entry: (entry.at, entry.seq), reverse=True)
 
 
 def _matches_query(note: Note, query: str) -> bool:

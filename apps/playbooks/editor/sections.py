@@ -30,16 +30,15 @@ class EditorSection:
 
     @property
     def fields(self) -> tuple[str, ...]:
-        """The names of the playbook fields that this section edits, in display order.
-
-        Besides `explicit_fields`, these are the "plain" fields whose own declaration names this section as their page.
-        They are inserted where `explicit_fields` has `PLAIN_FIELDS_MARKER`, or else at the end.
-        """
+        """The names of the playbook fields that this section edits, in display order."""
+        # Simple fields declare their own editor page. They replace the marker, or come last if there is none.
         plain_names = [name for name, plain_field in get_plain_fields().items() if plain_field.page == self.slug]
         if PLAIN_FIELDS_MARKER not in self.explicit_fields:
             return (*self.explicit_fields, *plain_names)
         marker_index = self.explicit_fields.index(PLAIN_FIELDS_MARKER)
-        return (*self.explicit_fields[:marker_index], *plain_names, *self.explicit_fields[marker_index + 1 :])
+        leading_names = self.explicit_fields[:marker_index]
+        trailing_names = self.explicit_fields[marker_index + 1 :]
+        return (*leading_names, *plain_names, *trailing_names)
 
     @property
     def specs(self) -> list[FieldSpec]:
@@ -102,11 +101,11 @@ def apply_values(section: EditorSection, content: str, new_values: Mapping[str, 
 def get_available_choices(organisation_id: UUID, *, exclude_slug: str = "") -> AvailableChoices:
     """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
     checks = []
-    for use, provider_checks in get_installed_catalogue().checks_by_use:
+    for check_name, provider_checks in get_installed_catalogue().checks_by_use:  # one implementation per provider
         unique_names = dict.fromkeys(provider_check.provider.name for provider_check in provider_checks)
         providers = ", ".join(unique_names)
         title = provider_checks[0].check.title
-        checks.append((use, f"{providers}: {title}"))
+        checks.append((check_name, f"{providers}: {title}"))
     playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
     roles = list(get_role_names(organisation_id).items())
     return AvailableChoices(roles=roles, playbooks=list(playbooks), checks=checks)

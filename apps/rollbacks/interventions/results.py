@@ -109,10 +109,11 @@ CONSEQUENCE_MESSAGES = {
 
 
 def require_skippable(rollback: Rollback, step: Step) -> None:
-    """Raise `ApplicationError` for a gate, a step in progress, or a cleanup step that is still needed."""
+    """Raise `ApplicationError` for an approval step, a step in progress, or a cleanup step that is still needed."""
     if step.kind == "gate":
         raise ApplicationError("Approval steps cannot be skipped. Request approval again instead.", code="gate")
-    is_only_waiting = step.kind == "human" or bool(step.hold_progress)  # for a person, or for a hold period to end
+    # A check with `hold_progress` is waiting to see whether it keeps passing.
+    is_only_waiting = step.kind == "human" or bool(step.hold_progress)
     if step.state == StepState.RUNNING and not is_only_waiting:
         raise ApplicationError(
             f"Step {step.position} is in progress. Nothing was changed. Wait for the step to finish.", state=step.state
@@ -129,7 +130,7 @@ def require_skippable(rollback: Rollback, step: Step) -> None:
 def reset_for_retry(step: Step) -> None:
     """Reset the step's attempt budget and move it back to running."""
     reset_attempt_budget(step)
-    if step.kind == "check":  # restart its timeout and hold period
+    if step.kind == "check":  # restart its timeout, and the period for which it must keep passing
         step.started_at = None
         step.hold_progress = None
         step.save(update_fields=["started_at", "hold_progress"])
@@ -140,7 +141,7 @@ def reset_for_retry(step: Step) -> None:
 def reset_attempt_budget(step: Step) -> None:
     """Mark the existing attempts as reviewed, so that they no longer count towards `max_attempts`."""
     attempts = step.attempts.order_by("number").values_list("kind", "part", "number")
-    # Later attempts overwrite earlier ones, which leaves the highest number for each kind and part.
+    # Keep the highest attempt number for each kind (apply or compensate) and part (the item acted on).
     step.reviewed_attempts = {f"{kind}:{part}": number for kind, part, number in attempts}
     step.last_reviewed_attempt = max(step.reviewed_attempts.values(), default=0)
     step.save(update_fields=["reviewed_attempts", "last_reviewed_attempt"])
@@ -149,7 +150,7 @@ def reset_attempt_budget(step: Step) -> None:
 def resume_run(rollback: Rollback) -> None:
     """Wake the run, and resume it if it was waiting for an operator.
 
-    If its approval has expired, it is paused at once, so that no one is asked to work on a run that cannot proceed.
+    If its approval has expired, a pause is requested first, so that the run stops before it asks anyone for more work.
     """
     if paused_runs.get_validity(rollback) is paused_runs.ApprovalValidity.EXPIRED:
         pause_for_expiry(rollback)
@@ -216,7 +217,7 @@ def request_approval_again(rollback: Rollback, position: int, *, by: Person, rea
 
 @transaction.atomic
 def undo_completed_steps(rollback: Rollback, position: int, *, by: Person, reason: str) -> Rollback:
-    """Abandon the run: undo what the plan can undo, last step first, and end as failed.
+    """Abandon a run whose step at `position` was denied approval: undo its steps, last first, and end as failed.
 
     Raises `ApplicationError` if no completed step can be undone.
     """

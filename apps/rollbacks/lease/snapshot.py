@@ -36,26 +36,23 @@ def build_snapshot(
         attempts_by_part = attempts_by_step[attempt.position, attempt.kind]
         attempts_by_part[attempt.part].append(_snapshot_attempt(attempt))
 
-    step_snapshots = [
-        _snapshot_step(
-            step,
-            planned_steps[step.position],
-            attempts_by_step[step.position, "apply"],
-            attempts_by_step[step.position, "compensate"],
-        )
-        for step in steps
-    ]
+    step_snapshots = list(cached_steps.values())
+    for step in steps:
+        apply_attempts = attempts_by_step[step.position, "apply"]
+        undo_attempts = attempts_by_step[step.position, "compensate"]
+        step_snapshots.append(_snapshot_step(step, planned_steps[step.position], apply_attempts, undo_attempts))
     return RunSnapshot(
         state=rollback.state,
         pause_requested=rollback.pause_requested,
         cancel_requested=rollback.cancel_requested,
         compensating=rollback.compensating,
         is_unattended_drill=rollback.is_unattended_drill,
-        steps=sorted([*cached_steps.values(), *step_snapshots], key=lambda step: step.position),
+        steps=sorted(step_snapshots, key=lambda step: step.position),
     )
 
 
 def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
+    reconciliation_error = attempt.evidence.get(READ_CAUSE_KEY)  # why the attempt's effect could not be read back
     return AttemptSnapshot(
         number=attempt.number,
         state=attempt.state,
@@ -63,7 +60,7 @@ def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
         needs_operator=attempt.needs_operator,
         message=attempt.message,
         retry_at=attempt.retry_at,
-        cause=attempt.evidence.get(READ_CAUSE_KEY) or attempt.cause,
+        cause=reconciliation_error or attempt.cause,
         verdict=attempt.verdict,
     )
 
@@ -74,6 +71,8 @@ def _snapshot_step(
     apply_attempts: dict[str, list[AttemptSnapshot]],
     undo_attempts: dict[str, list[AttemptSnapshot]],
 ) -> StepSnapshot:
+    """Combine a step's stored state, plan and attempts into the immutable view that the scheduler reads."""
+    needs_baseline_row_counts = planned_step.compares_row_counts and not step.baseline
     return StepSnapshot(
         position=step.position,
         kind=step.kind,
@@ -94,9 +93,9 @@ def _snapshot_step(
         cause=step.cause,
         approval_state=step.agreement,
         interruptible=planned_step.spec.get("interruptible", True),
-        turns_on=planned_step.spec.get("turns_on", ""),
+        turns_on=planned_step.spec.get("turns_on", ""),  # the name of the toggle that the step switches
         turns_off=planned_step.spec.get("turns_off", ""),
-        to_count=planned_step.compares_row_counts and not step.baseline,  # baseline row counts are still needed
+        to_count=needs_baseline_row_counts,
         uncounted=step.baseline.get("uncounted", ""),  # why counting the rows failed
         tried_until=_get_retry_deadline(step),
     )

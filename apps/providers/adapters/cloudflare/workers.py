@@ -17,6 +17,8 @@ from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostState
 
+ApiObject = Mapping[str, Any]  # a version or deployment from the Cloudflare API
+
 PRODUCT = "workers"
 PAGE_SIZE = 100  # also the number of versions that can be deployed
 COMMIT_RE = re.compile(r"\b[0-9a-f]{40}\b")
@@ -49,53 +51,66 @@ def read_state(access: ConnectionConfig) -> ProjectState:
     path = _get_script_path(access)
     history = fetch_result(access, f"{path}/deployments", "The Worker", {"per_page": PAGE_SIZE})["deployments"]
     deployable = fetch_result(access, f"{path}/versions", "The list of versions", {"deployable": "true"})["items"]
-    serving = _get_shares(history[0]) if history else {}  # the newest deployment's traffic percentage by version ID
-    deployable_by_id = {version["id"]: version for version in deployable}
-    # Uploads that were never deployed can push a version that still serves off the list.
-    unlisted = [_fetch_version(access, reference) for reference in serving if reference not in deployable_by_id]
-    newest_first = sorted([*deployable_by_id.values(), *unlisted], key=lambda version: version["number"], reverse=True)
+    traffic_by_version = _get_shares(history[0]) if history else {}  # the history is newest first
 
-    deployed_ids = {reference for deployment in history for reference in _get_shares(deployment)}
-    history_start = history[-1]["created_on"] if history else ""
-    releases = []
-    secret_changes = set()  # the versions that were created by changing a secret
-    for version in newest_first:
-        was_deployed = version["id"] in deployed_ids
-        is_deployable = version["id"] in deployable_by_id
-        releases.append(_parse_version(version, was_deployed, history_start, is_deployable))
-        if _get_annotation(version, "triggered_by") == "secret":
-            secret_changes.add(version["id"])
+    deployable_by_id = {version["id"]: version for version in deployable}
+    versions = list(deployable_by_id.values())
+    for version_id in traffic_by_version:
+        if version_id not in deployable_by_id:  # newer uploads have pushed this live version off the list
+            versions.append(_fetch_version(access, version_id))
+    versions.sort(key=lambda version: version["number"], reverse=True)
+
+    releases = _parse_versions(versions, history, deployable_ids=set(deployable_by_id))
+    secret_change_ids = [version["id"] for version in versions if _get_annotation(version, "triggered_by") == "secret"]
+    sole_live_id = next(iter(traffic_by_version)) if len(traffic_by_version) == 1 else ""
     return HostState(
         releases=tuple(releases),
-        serving=serving,
-        desired=next(iter(serving)) if len(serving) == 1 else "",  # none while traffic is split
-        resource=Project(secret_changes=frozenset(secret_changes)),
+        serving=traffic_by_version,
+        desired=sole_live_id,
+        resource=Project(secret_changes=frozenset(secret_change_ids)),
         is_complete=len(deployable) < PAGE_SIZE,
     )
 
 
-def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> ResolvedParameters:
-    """Return the risks of deploying the target Worker version, or the reason why that is not possible.
+def _parse_versions(
+    versions: list[ApiObject], history: list[ApiObject], deployable_ids: set[str]
+) -> list[HostedDeployment]:
+    """Convert Worker versions to releases. `history` lists the recent deployments, newest first."""
+    deployed_ids = {version_id for deployment in history for version_id in _get_shares(deployment)}
+    history_start = history[-1]["created_on"] if history else ""
+    releases = []
+    for version in versions:
+        was_deployed = version["id"] in deployed_ids
+        is_deployable = version["id"] in deployable_ids
+        releases.append(_parse_version(version, was_deployed, history_start, is_deployable))
+    return releases
 
-    If secrets differ from the live version's, Cloudflare requires the `force` parameter, so it is added to the plan.
-    """
-    replaced = [reference for reference in state.shares if reference != goal.reference]  # those with traffic now
+
+def review(access: ConnectionConfig, state: ProjectState, goal: Goal) -> ResolvedParameters:
+    """Return the risks and parameters for deploying the target Worker version, or why that is not possible."""
+    live_ids = [version_id for version_id in state.shares if version_id != goal.reference]  # those with traffic
     target = _fetch_version(access, goal.reference)
-    serving = [_fetch_version(access, reference) for reference in replaced]
-    if any(_get_migration_tag(version) != _get_migration_tag(target) for version in serving):
+    live_versions = [_fetch_version(access, version_id) for version_id in live_ids]
+    if any(_get_migration_tag(version) != _get_migration_tag(target) for version in live_versions):
         refusal = (
             f"Cloudflare cannot deploy {goal.label}, because a Durable Object migration was applied between it and the "
             "live version. Choose a version from after the migration, or deploy a fix."
         )
         return ResolvedParameters(refusals=(refusal,))
 
-    bindings = _get_bindings(target)
-    serving_bindings = [_get_bindings(version) for version in serving]
-    risks = describe_changes(goal.label, bindings, serving_bindings)
-    secrets = list_secrets(bindings)
-    secret_names_differ = any(list_secrets(current) != secrets for current in serving_bindings)
+    target_bindings = _get_bindings(target)
+    live_bindings = [_get_bindings(version) for version in live_versions]
+    risks = describe_changes(goal.label, target_bindings, live_bindings)
+    target_secrets = list_secrets(target_bindings)
+    secret_names_differ = any(list_secrets(bindings) != target_secrets for bindings in live_bindings)
     have_secrets_changed = _crosses_secret_change(state, goal) or secret_names_differ
+    return _resolve_force(goal, risks, target_secrets, have_secrets_changed=have_secrets_changed)
 
+
+def _resolve_force(
+    goal: Goal, risks: list[str], secrets: set[str], *, have_secrets_changed: bool
+) -> ResolvedParameters:
+    """Add the `force` parameter and its risk if needed. Cloudflare requires it when the version's secrets differ."""
     force_setting = goal.parameters.get(FORCE.name)  # None if the playbook step does not set it
     if have_secrets_changed and force_setting is False:
         refusal = f"Secrets differ between {goal.label} and the live version, and the step sets “force” to false."
@@ -135,7 +150,7 @@ def _fetch_version(access: ConnectionConfig, reference: str) -> Any:
     return fetch_result(access, path, "The version")
 
 
-def _get_shares(deployment: Mapping[str, Any]) -> dict[str, float]:
+def _get_shares(deployment: ApiObject) -> dict[str, float]:
     return {share["version_id"]: share["percentage"] for share in deployment["versions"] if share["percentage"] > 0}
 
 
@@ -147,26 +162,23 @@ def _get_migration_tag(version: Mapping[str, object]) -> str:
     return dig(version, "resources", "script_runtime", "migration_tag") or ""
 
 
-def _get_bindings(version: Mapping[str, Any]) -> Bindings:
+def _get_bindings(version: ApiObject) -> Bindings:
     return {binding["name"]: binding for binding in version["resources"].get("bindings") or ()}
 
 
 def _crosses_secret_change(state: ProjectState, goal: Goal) -> bool:
     """Return True if a secret was changed in a version between the target and those that now have traffic."""
-    references = [release.reference for release in state.releases]
-    positions = [references.index(reference) for reference in (goal.reference, *state.shares)]
-    # Releases are listed newest first. The slice leaves out the oldest, whose own change all the others already have.
-    crossed_versions = references[min(positions) : max(positions)]
-    return any(reference in state.resource.secret_changes for reference in crossed_versions)
+    newest_first = [release.reference for release in state.releases]
+    positions = [newest_first.index(version_id) for version_id in (goal.reference, *state.shares)]
+    newest_position = min(positions)
+    oldest_position = max(positions)
+    # Exclude the oldest version: if it changed a secret, the newer ones have that change too.
+    crossed_ids = newest_first[newest_position:oldest_position]
+    return any(version_id in state.resource.secret_changes for version_id in crossed_ids)
 
 
-def _parse_version(
-    version: Mapping[str, Any], was_deployed: bool, history_start: str, is_deployable: bool
-) -> HostedDeployment:
-    """Convert a Worker version from the API.
-
-    `was_deployed` covers only the deployments since `history_start`, so an older version may have served without it.
-    """
+def _parse_version(version: ApiObject, was_deployed: bool, history_start: str, is_deployable: bool) -> HostedDeployment:
+    """Convert a Worker version from the API. `was_deployed` covers only the deployments since `history_start`."""
     tag = _get_annotation(version, "tag")
     message = _get_annotation(version, "message")
     commit = COMMIT_RE.search(f"{tag} {message}")
@@ -177,7 +189,7 @@ def _parse_version(
         reference=version["id"],
         created_at=parse_timestamp(created_on),
         ready=True,
-        served_production=was_deployed if is_history_known else None,
+        served_production=was_deployed if is_history_known else None,  # unknown: it may have served earlier
         commit=commit[0] if commit else "",
         message=message,
         author=sanitise_text(version["metadata"].get("author_email")),

@@ -70,7 +70,8 @@ GROUP_TIMEOUT_SECONDS = 120.0  # sequential requests for every member
 
 
 def _get_handler(access: ConnectionConfig, call: ActionCall) -> KubernetesActionHandler:
-    """Return the action's handler, for a single workload, a group or a Helm release."""
+    """Return the action's handler, for a single workload, a group of workloads or a Helm release."""
+    # The WORKLOAD parameter selects members of a group.
     if group_spec.is_group(access) or call.parameters.get(actions.WORKLOAD.name):
         return _get_group_handler(call)
     helm_handlers = HELM_ACTION_HANDLERS if _is_helm(access) else {}
@@ -223,6 +224,7 @@ class Kubernetes(Provider):
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         """Return the call that restores the baseline, or None."""
+        # These two parameters apply only to a group of workloads.
         is_group_call = call.parameters.get(actions.MEMBERS.name) or call.parameters.get(actions.WORKLOAD.name)
         handler = _get_group_handler(call) if is_group_call else ACTION_HANDLERS[call.action]
         return handler.inverse(call, baseline)

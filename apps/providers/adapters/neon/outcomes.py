@@ -76,17 +76,19 @@ def _confirm_success(
     body = response.json()
     resource_key, expected_id = expected_resource
     operations = dig(body, "operations")
-    if resource_key == "operations":  # the response has no resource, so the list of operations confirms the change
-        confirmation = isinstance(operations, list)
+    if resource_key == "operations":  # some responses contain only the list of operations that were started
+        resource_id = None
+        is_confirmed = isinstance(operations, list)
     else:
-        confirmation = dig(body, resource_key, "id")
-    is_other_resource = expected_id != "" and expected_id != confirmation
-    if not confirmation or is_other_resource:
+        resource_id = dig(body, resource_key, "id")
+        is_confirmed = bool(resource_id)
+    is_other_resource = expected_id != "" and expected_id != resource_id
+    if not is_confirmed or is_other_resource:
         problem = f"Neon returned {response.status} but did not confirm the request to {operation}."
         return ambiguous_outcome(f"{problem} {UNKNOWN_EFFECT_MESSAGE}", response)
 
     operation_ids = [dig(entry, "id") for entry in operations] if isinstance(operations, list) else []
-    full_evidence = {resource_key: confirmation, "operations": operation_ids, **evidence}
+    full_evidence = {resource_key: resource_id, "operations": operation_ids, **evidence}
     return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status, evidence=full_evidence)
 
 
