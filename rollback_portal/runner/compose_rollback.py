@@ -60,21 +60,26 @@ class Rollback:
 
         if not local_images:
             local_images = self._pull_missing_images()
-        # A name that several images have had, such as `app:latest`, cannot identify one of them.
-        names = [ImageName.parse(image.name).key for image in history_images]
-        moving_names = {name for name in names if names.count(name) > 1}
-        self.edits = plan_edits(project, self.images, unchanged_services, local_images, moving_names)
+        reused_names = self._find_reused_names([image.name for image in history_images])
+        self.edits = plan_edits(project, self.images, unchanged_services, local_images, reused_names)
 
         require_writable(self.edits.build_files())
         self.config = self.edits.preview()
-        # A hold, which pins images in the override file, is the last resort, so every service should now resolve.
+        # The edits fall back on a "hold", which pins the images in the override file. If Compose would still start the
+        # wrong image for a service, it is ignoring that hold.
         if unresolved := self.edits.list_unresolved(self.config):
             raise JobRejectedError(f"Compose ignores the hold for {', '.join(unresolved)}. Upgrade Compose.")
         self.changed_variables = self._compare_environment()
 
+    @staticmethod
+    def _find_reused_names(image_names: list[str]) -> set[str]:
+        """Return the names, such as `app:latest`, that several images have had and that therefore identify none."""
+        names = [ImageName.parse(name).key for name in image_names]
+        return {name for name in names if names.count(name) > 1}
+
     @property
     def expected_image_ids(self) -> dict[str, str]:
-        """The image of each service afterwards. Services that the release does not have keep theirs."""
+        """Each service's image ID after the switch. A service outside the release keeps that of its first container."""
         current = {
             service: containers[0].image_id
             for service, containers in self.project_state.containers.items()
@@ -106,7 +111,7 @@ class Rollback:
         if not failure and self.restarted_services:
             result = self.project.run_compose(*self._build_up_arguments(wait_seconds))
             if result.status in (JobStatus.TIMED_OUT, JobStatus.STOPPED, JobStatus.INTERRUPTED):
-                return result
+                return result  # Compose did not finish, so the containers are not verified
             if not has_succeeded(result):
                 failure = describe_failure("docker compose up", result)
         try:
@@ -185,7 +190,7 @@ class Rollback:
             containers = self.project_state.containers[service]
             if not containers:
                 continue
-            running_environment = containers[0].environment
+            running_environment = containers[0].environment  # one replica stands for the service
             planned_environment = self.config.services[service].get("environment") or {}
             for name, value in planned_environment.items():
                 running_value = running_environment.get(name, "")
@@ -194,20 +199,25 @@ class Rollback:
                         f"{name} is set in the running container of {service}, but would be empty after the "
                         f"rollback. Set it in {self.project.env_path} or in the runner's configuration."
                     )
-                planned_value = value or ""
-                escaped_running_value = running_value.replace("$", "$$")  # as Compose prints it
-                is_unchanged = planned_value in (running_value, escaped_running_value)
-                is_set_by_rollback = planned_value in self.edits.variables.values()  # such as the image tag
-                if not is_unchanged and not is_set_by_rollback:
+                if self._is_unrelated_change(running_value, value or ""):
                     changed.add(name)
         return sorted(changed)
 
+    def _is_unrelated_change(self, running_value: str, planned_value: str) -> bool:
+        """Return True if a variable changes, other than to a value that the rollback sets, such as the image tag."""
+        escaped_running_value = running_value.replace("$", "$$")  # as Compose prints it
+        is_unchanged = planned_value in (running_value, escaped_running_value)
+        is_set_by_rollback = planned_value in self.edits.variables.values()
+        return not is_unchanged and not is_set_by_rollback
+
     def _list_warnings(self) -> Iterator[str]:
+        """Yield warnings about what the switch does not restore, and about the risks of each restarted service."""
         version = self.release.version
-        added_services = sorted(set(self.project_state.containers) - set(self.images))
+        common_services = set(self.images)  # in both the target release and the current project
+        added_services = sorted(set(self.project_state.containers) - common_services)
         if added_services:
             yield f"Not part of {version}, and left on the current image: {', '.join(added_services)}."
-        removed_services = sorted(set(self.release.images) - set(self.images))
+        removed_services = sorted(set(self.release.images) - common_services)
         if removed_services:
             yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed_services)}."
         if self.changed_variables:
@@ -215,11 +225,14 @@ class Rollback:
         if self.release.has_served is None:
             yield f"The runner has never seen {version} healthy on this server."
         for service in self.restarted_services:
-            definition = self.config.services[service]
-            containers = self.project_state.containers[service]
-            runs_health_check = any(container.has_health_check for container in containers)
-            if not definition.get("healthcheck") and not runs_health_check:
-                yield f"Service {service} has no health check, so the runner only verifies that it keeps running."
-            volumes = [mount for mount in definition.get("volumes", ()) if mount["type"] == "volume"]
-            if any(not volume.get("read_only") for volume in volumes):
-                yield f"Service {service} writes to a volume. {version} must be able to read its current data."
+            yield from self._list_service_warnings(service)
+
+    def _list_service_warnings(self, service: str) -> Iterator[str]:
+        definition = self.config.services[service]
+        containers = self.project_state.containers[service]
+        runs_health_check = any(container.has_health_check for container in containers)
+        if not definition.get("healthcheck") and not runs_health_check:
+            yield f"Service {service} has no health check, so the runner only verifies that it keeps running."
+        volumes = [mount for mount in definition.get("volumes", ()) if mount["type"] == "volume"]
+        if any(not volume.get("read_only") for volume in volumes):
+            yield f"Service {service} writes to a volume. {self.release.version} must be able to read its current data."

@@ -11,7 +11,7 @@ from django.views.decorators.http import require_POST
 
 from apps.accounts.requests import Request
 from apps.communications.updates.forms import AUDIENCES, ComposerForm
-from apps.communications.updates.message_templates import list_templates, render_template
+from apps.communications.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.communications.views.updates import get_template_values, submit_update
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
@@ -28,7 +28,7 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
     form = ComposerForm(request.POST, request.FILES, incident=incident, person=request.person)
     try:
         form.permission.raise_if_denied()
-        if form.requested_template is not None:
+        if form.requested_template is not None:  # a template's name, or "" to list the templates
             return _render_templates(request, form)
         if form.is_valid():
             if form.is_note:
@@ -50,30 +50,33 @@ def _redirect_after_save(request: Request, url: str) -> HttpResponse:
 
 
 def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpResponse:
-    """Redisplay the composer with the list of message templates, or with the requested template inserted.
-
-    The template replaces the suggested default text, but is appended to text that the user typed.
-    """
+    """Redisplay the composer with the list of message templates, or with the requested template inserted."""
     submitted_form.may_post_update.raise_if_denied()
     incident = submitted_form.incident
     values = {field.name: field.data for field in submitted_form if field.name in submitted_form.data}
     context: dict[str, object]
     if submitted_form.requested_template:
         template = render_template(incident, submitted_form.requested_template)
-        typed_text = values.get("text", "").strip()
-        typed_audience = values.get("audience", "")
-        values |= get_template_values(template)
-        if typed_text and typed_text != submitted_form.default_update_text:
-            values["text"] = f"{typed_text}\n\n{template.text}"
-            if typed_audience in AUDIENCES:
-                # Neither text may reach a wider audience than it was written for. AUDIENCES is narrowest first.
-                values["audience"] = min(typed_audience, template.audience, key=AUDIENCES.index)
+        _insert_template(values, template, submitted_form)
         context = {"template_problem": template.problem}
     else:
         context = {"message_templates": list_templates(incident), "show_templates": True}
     form = ComposerForm(incident=incident, person=request.person)
     form.initial.update(values)
     return _render_composer(request, incident, {**context, "form": form})
+
+
+def _insert_template(values: dict[str, str], template: MessageTemplate, form: ComposerForm) -> None:
+    """Apply the template to the field `values`. Its text replaces the default text, but follows any typed text."""
+    typed_text = values.get("text", "").strip()
+    selected_audience = values.get("audience", "")
+    values.update(get_template_values(template))
+    if not typed_text or typed_text == form.default_update_text:
+        return
+    values["text"] = f"{typed_text}\n\n{template.text}"
+    if selected_audience in AUDIENCES:
+        # Neither text may reach a wider audience than it was written for. AUDIENCES is narrowest first.
+        values["audience"] = min(selected_audience, template.audience, key=AUDIENCES.index)
 
 
 def _render_composer(

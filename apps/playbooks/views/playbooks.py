@@ -24,6 +24,7 @@ from apps.playbooks.models import AutosavedForm, Playbook, Revision
 from apps.playbooks.review import get_open_requests
 from apps.playbooks.views import contexts
 
+YAML_EDITOR_PAGE = "text"  # the key under which the YAML editor stores its autosaves
 SAVED_AS_DRAFT = "saved as a draft"
 IN_REVIEW = "in review and will be published once approved"
 SEARCH_FIELDS = ("name", "slug", "published__content")
@@ -91,7 +92,7 @@ def edit_draft(request: Request, slug: str) -> HttpResponse:
     playbook = get_editable_playbook(request, slug)
     operation = ControlForm(request.POST).get("operation")
     if operation == Operation.DISCARD:
-        unsaved.discard(playbook, "text", by=request.person)
+        unsaved.discard(playbook, YAML_EDITOR_PAGE, by=request.person)
         return redirect("playbooks:draft", slug)
     if request.method == "POST":
         return _handle_save(request, playbook, operation)
@@ -104,7 +105,7 @@ def preview_draft(request: Request, slug: str = "") -> HttpResponse:
     """Render the live preview for the editor's text and autosave it. No draft is changed."""
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug) if slug else None
-    autosave = unsaved.store(playbook, "text", request.POST, by=request.person)
+    autosave = unsaved.store(playbook, YAML_EDITOR_PAGE, request.POST, by=request.person)
     context = contexts.build_preview_context(playbook, DraftForm(request.POST).text, request.person)
     return render(request, "playbooks/_preview.html", {**context, "autosave": autosave})
 
@@ -144,7 +145,7 @@ def _get_revision(request: Request, slug: str, number: int) -> Revision:
 
 def _open_editor(request: Request, playbook: Playbook | None, initial: dict[str, object]) -> HttpResponse:
     """Render the editor with the user's autosave if there is one, otherwise with `initial`."""
-    autosave = unsaved.find(playbook, "text", by=request.person)
+    autosave = unsaved.find(playbook, YAML_EDITOR_PAGE, by=request.person)
     if autosave:
         initial |= unsaved.to_query_dict(autosave).dict()
     return _render_editor(request, playbook, DraftForm(initial=initial), autosave=autosave)
@@ -155,15 +156,12 @@ def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpRe
     form = DraftForm(request.POST)
     if not form.is_valid():
         return _render_editor(request, playbook, form, status=422)
-    if operation == Operation.DRY_RUN:
-        saved_text = drafts.get_editor_content(playbook).text
-        submitted_text = form.text.replace("\r\n", "\n")
-        if submitted_text.strip() == saved_text.strip():  # nothing to save
-            return redirect_to_dry_run(request, playbook.slug)
+    if operation == Operation.DRY_RUN and _matches_saved_text(playbook, form):
+        return redirect_to_dry_run(request, playbook.slug)
 
     comment = form.cleaned_data["comment"]
     try:
-        if operation == Operation.PUBLISH and comment:
+        if operation == Operation.PUBLISH and comment:  # without a comment, only save, and ask for one below
             revision = drafts.save_and_publish(
                 playbook, by=request.person, content=form.text, version=form.get_version(), comment=comment
             )
@@ -181,6 +179,12 @@ def _handle_save(request: Request, playbook: Playbook, operation: str) -> HttpRe
     return redirect_after_save(request, revision)
 
 
+def _matches_saved_text(playbook: Playbook, form: DraftForm) -> bool:
+    saved_text = drafts.get_editor_content(playbook).text
+    submitted_text = form.text.replace("\r\n", "\n")
+    return submitted_text.strip() == saved_text.strip()
+
+
 def _continue_to_publication(request: Request, draft: Revision, comment: str = "") -> HttpResponse:
     """Clear the autosave and redirect to the publication form, for a draft that lacks a description or has warnings."""
     _discard_yaml_autosaves(request, draft.playbook)
@@ -189,7 +193,7 @@ def _continue_to_publication(request: Request, draft: Revision, comment: str = "
 
 def _discard_yaml_autosaves(request: Request, playbook: Playbook) -> None:
     for owner in (None, playbook):  # a new playbook is autosaved under None
-        unsaved.discard(owner, "text", by=request.person)
+        unsaved.discard(owner, YAML_EDITOR_PAGE, by=request.person)
 
 
 def redirect_to_publication(revision: Revision, comment: str = "") -> HttpResponse:
@@ -212,6 +216,7 @@ def _render_save_error(
     if error.status in (403, 404):
         raise error
     if error.code == "changed_meanwhile" and playbook is not None:
+        # Someone else saved first. Adopt their version, so that the next submission passes the conflict check.
         current_version = drafts.get_editor_content(playbook).version
         form = DraftForm({**request.POST.dict(), **current_version._asdict()})
     return _render_editor(request, playbook, form, error=error, status=error.status)

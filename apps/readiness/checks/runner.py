@@ -50,8 +50,8 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         fix = Fix(INSTRUCTION_BY_STATE[runner_state], runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, get_runner_cause(runner), fix)
     if denial := get_denial(runner, context.environment.to_ref()):
-        cause = f"runner_denied:{runner.pk}:{context.environment.pk}"
-        _attribute_failures(context, state, cause)  # so that the connection's failed calls are reported under it
+        cause = f"runner_denied:{runner.pk}:{context.environment.pk}"  # a key that groups results with one root cause
+        _attribute_failures(context, state, cause)  # group the connection's failed calls under the same key
         fix = Fix("Allow the runner in this environment.", runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, denial, cause, fix)
     if error := state.runner_error:
@@ -74,7 +74,7 @@ def _attribute_failures(context: CheckContext, state: ConnectionState, cause: st
 def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) -> CheckResult:
     """Describe a runner's error and its fix. Only errors of its access test are quoted, never other server output."""
     connection = state.connection
-    # Results with the same cause key are notified once, so an error of the whole runner is keyed by the runner.
+    # One notification is sent per `cause` key. An error that affects all of a runner's connections shares one key.
     is_runner_wide = error.code in access_check.RUNNER_WIDE_CODES
     cause = f"runner_access:{runner.pk}:{error.code}" if is_runner_wide else f"runner_access:{connection.pk}"
     url = reverse("providers:connection", args=[connection.pk])

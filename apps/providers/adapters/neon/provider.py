@@ -231,9 +231,11 @@ class Neon(Provider):
         observation = self.observe(access, call, attempt)
         line_state_by_status = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
         lines = []
+        # `readings` maps each operation's name to its status. Skip its other entries, such as the branch name.
         for name, value in observation.readings.items():
-            if value in OPERATION_STATUSES:  # the readings also hold other details, such as the branch name
-                lines.append((line_state_by_status.get(value, "running"), f"{name}: {value}"))
+            if value in OPERATION_STATUSES:
+                line_state = line_state_by_status.get(value, "running")
+                lines.append((line_state, f"{name}: {value}"))
 
         if observation.state is ObservedState.DESIRED:
             lines = lines or [("done", observation.summary)]

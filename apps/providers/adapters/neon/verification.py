@@ -81,7 +81,8 @@ def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Re
 
     required_text = call.parameters.get("contains")
     forbidden_text = call.parameters.get("lacks")
-    if required_text or forbidden_text or call.parameters.get("database"):
+    should_read_schema = bool(required_text or forbidden_text or call.parameters.get("database"))
+    if should_read_schema:
         database = str(call.parameters.get("database") or _fetch_first_database_name(access, preview))
         schema = _fetch_schema(access, preview, database)
         lines.append(("done", f"The schema of {database} has {schema.count('CREATE TABLE')} tables."))
@@ -90,8 +91,9 @@ def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Re
         if forbidden_text:
             lines.append(_check_schema_text(schema, forbidden_text, should_contain=False))
 
-    passed = all(mark == "done" for mark, _ in lines)
-    return CheckResult(passed, " ".join(text for _, text in lines), tuple(lines), as_of=datetime.now(UTC))
+    passed = all(status == "done" for status, _ in lines)
+    message = " ".join(text for _, text in lines)
+    return CheckResult(passed, message, tuple(lines), as_of=datetime.now(UTC))
 
 
 def _fetch_first_database_name(access: ConnectionConfig, branch: Record) -> str:
@@ -107,6 +109,7 @@ def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> st
 
 
 def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[str, str]:
+    """Check that `text` is in the schema, or absent from it. Return "done" or "failed", and a description."""
     is_present = text in schema
     mark = "done" if is_present == should_contain else "failed"
     verb = "is" if is_present else "is not"

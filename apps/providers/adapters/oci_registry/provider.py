@@ -65,7 +65,7 @@ class OciRegistry(ReadOnlyProvider):
     address_example = "https://ghcr.io"
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
-        """Sign in. Permissions are per repository, so only a lookup can test them."""
+        """Test signing in to the registry. Read permissions are per repository, so they are not tested here."""
         try:
             self.open_registry(access).ping()
         except ProviderError as error:
@@ -81,15 +81,16 @@ class OciRegistry(ReadOnlyProvider):
         """Return a client for the connection's URL. Raises NotSentError for an invalid CA certificate."""
         certificate = str(access.credentials.get("certificate") or "")
         try:
-            authority = certificates.extract_ca_pem(certificate) if certificate else ""
+            ca_pem = certificates.extract_ca_pem(certificate) if certificate else ""
         except certificates.InvalidCertificateError as error:
             raise NotSentError(f"{error} Nothing was sent.") from None
+        is_docker_hub = _get_url_registry(access) == DOCKER_HUB  # its API is on a separate host
         registry_access = RegistryAccess(
-            url=DOCKER_HUB_URL if _get_url_registry(access) == DOCKER_HUB else access.base_url.removesuffix("/v2"),
+            url=DOCKER_HUB_URL if is_docker_hub else access.base_url.removesuffix("/v2"),
             username=access.settings.get("username", ""),
             password=str(access.credentials.get("password") or ""),
             token_url=access.settings.get("token_url", ""),
-            route=Route(authority, runner=access.runner),
+            route=Route(ca_pem, runner=access.runner),
         )
         return OciClient(registry_access)
 

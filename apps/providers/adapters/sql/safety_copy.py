@@ -90,7 +90,8 @@ def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
     if row is None:
         return None
     schema_oid, tables, comment = row
-    # The schema's comment has three lines: the creation time, the step's marker and the run. Any may be missing.
+    # The comment has one line each for when, by which step (`marker`) and by which rollback (`run`) the backup was
+    # made. Pad it, because lines may be missing.
     padded_lines = [*comment.split("\n"), "", ""]
     created_text, marker, run, *_ = padded_lines
     return SafetyCopy(schema_oid, tables, created_text, marker, run)
@@ -132,7 +133,7 @@ def split_table_name(table: str) -> list[str]:
 def _rename_older_copy(connection: Connection, name: str, tables: Sequence[str]) -> list[str]:
     """Rename an existing table backup to free its name, and return the log lines.
 
-    Raises ProviderError if it lacks any of `tables`, because the name is then in use for a different set of tables.
+    Raises ProviderError if the backup is not empty and lacks any of `tables`: the name then belongs to other tables.
     """
     older_copy = find_copy(connection, name)
     if older_copy is None:

@@ -66,8 +66,9 @@ class AdviceSeverity(ResponseSchema):
             recommended=judgement.severity or None,
             rule=AdviceMatrixRow.from_row(judgement.deciding_row) if judgement.deciding_row else None,
             respond_minutes=judgement.respond_minutes,
-            # When two rules disagree, the stricter severity wins. List the rules that lost.
+            # Matching rules that lost to one with a stricter severity.
             conflicts=[AdviceMatrixRow.from_row(conflict.milder) for conflict in judgement.conflicts],
+            # Matching rules that lost to a narrower, milder exception.
             overruled=[AdviceMatrixRow.from_row(row) for row in judgement.overruled],
         )
 

@@ -165,12 +165,13 @@ class ExcludedWorkload(HoldTarget):
 
     def read_git_state(self, access: ConnectionConfig) -> GitState:
         """Return what Flux would deploy to this workload: its source's latest revision, else the last one it tried."""
-        owner = self.owner.fetch_if_readable(access)
+        owner = self.owner.fetch_if_readable(access)  # the workload's Kustomization or HelmRelease
         if owner and self.owner.kind is HELM_RELEASE:
             return _read_helm_release_state(access, owner)
         revision = _read_artifact_revision(access, dig(owner, "spec", "sourceRef"), self.owner.namespace)
         revision = revision or _get_attempted_revision(owner)
         description = f"revision {_shorten(revision)}" if revision else "a revision that Flux has not reported"
+        # Substituted variables can change what is deployed without changing the revision.
         substitutes_variables = bool(dig(owner, "spec", "postBuild"))
         return GitState(revision, description, has_hidden_inputs=substitutes_variables)
 
@@ -180,7 +181,7 @@ class ExcludedWorkload(HoldTarget):
         return _get_attempted_revision(self.owner.fetch_if_readable(access))
 
     def list_resume_refusals(self, access: ConnectionConfig) -> list[str]:
-        """Return why Flux could not be made to sync this workload again, if there is a reason."""
+        """Return what prevents resuming Flux's sync. `self.owner` is the workload's Kustomization or HelmRelease."""
         owner = self.owner.fetch_if_readable(access)
         path = self.owner.get_path(owner)
         if owner is None or not may_patch(access, path):
@@ -192,7 +193,8 @@ class ExcludedWorkload(HoldTarget):
     def request_sync(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
         """Remove the annotation that makes Flux skip the workload, and request a sync, like `flux reconcile`.
 
-        The caller removes the portal's own hold annotations only afterwards, so an interrupted attempt is repeated.
+        The sync is requested on `self.owner`, the workload's Kustomization or HelmRelease. An interrupted attempt is
+        repeated, because the caller removes the portal's own annotations only afterwards.
         """
         path = self.owner.get_path(self.owner.fetch(access))
 
@@ -238,23 +240,30 @@ def _read_helm_release_state(access: ConnectionConfig, body: dict[str, Any]) -> 
     helm_chart = str(dig(body, "status", "helmChart") or "")  # "namespace/name" of the HelmChart that Flux created
     chart_namespace, _, chart_name = helm_chart.partition("/")
     chart_ref = spec.get("chartRef") or {"kind": "HelmChart", "namespace": chart_namespace, "name": chart_name}
-    artifact = _read_artifact_revision(access, chart_ref, namespace)
+    chart_revision = _read_artifact_revision(access, chart_ref, namespace)
+    # Suspending the HelmRelease does not change what it deploys.
     settings_hash = hash_settings({name: value for name, value in spec.items() if name != "suspend"})
-    revision = f"{artifact}/{settings_hash}" if artifact else ""
+    revision = f"{chart_revision}/{settings_hash}" if chart_revision else ""
 
-    # Prefer the spec's version: while the HelmRelease is suspended, its HelmChart keeps the previous constraint.
-    version = sanitise_text(dig(spec, "chart", "spec", "version") or "")
-    if version in ("", "*"):
-        chart_version = _shorten(artifact) or "(unknown version)"
+    description = _describe_helm_release(access, body, chart_revision)
+    # Values from a ConfigMap or a Secret can change without changing the revision.
+    return GitState(revision, description, has_hidden_inputs=bool(spec.get("valuesFrom")))
+
+
+def _describe_helm_release(access: ConnectionConfig, body: dict[str, Any], chart_revision: str) -> str:
+    """Name the HelmRelease's chart version and, if a Kustomization manages the HelmRelease, its Git commit."""
+    # Prefer the spec's version: the fetched chart does not follow it while the HelmRelease is suspended.
+    version = sanitise_text(dig(body["spec"], "chart", "spec", "version") or "")
+    if version in ("", "*"):  # any version
+        chart_version = _shorten(chart_revision) or "(unknown version)"
     else:
         chart_version = f"version {version}"
     description = f"chart {chart_version} with the current values of the HelmRelease"
-    if owner := get_owner(body, KUSTOMIZATION, namespace):
+    if owner := get_owner(body, KUSTOMIZATION, body["metadata"]["namespace"]):
         commit = _get_attempted_revision(owner.fetch_if_readable(access))
         if commit:
             description += f" (revision {_shorten(commit)})"
-    # Values from a ConfigMap or a Secret can change without changing the revision.
-    return GitState(revision, description, has_hidden_inputs=bool(spec.get("valuesFrom")))
+    return description
 
 
 def _read_artifact_revision(access: ConnectionConfig, source_ref: object, namespace: str) -> str:
@@ -295,7 +304,8 @@ def _verify_reconciled(title: str, body: object) -> Verification:
     if ready.get("status") == "True":
         revision = _shorten(_get_attempted_revision(body)) or "the current revision"
         return Verification(VerificationStatus.SATISFIED, f"{title} has applied {revision}.")
-    if ready.get("status") != "False" or ready.get("reason") in TRANSIENT_REASONS:
+    has_failed = ready.get("status") == "False" and ready.get("reason") not in TRANSIENT_REASONS
+    if not has_failed:
         return waiting
 
     is_stalled = dig(conditions, "Stalled", "status") == "True"  # otherwise Flux retries
