@@ -40,6 +40,13 @@ from apps.timeline.audit_log import SYSTEM, record_event
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
 
 
+def _describe_breach(trigger: Trigger, trigger_state: TriggerState) -> str:
+    """Return the trigger's condition, followed by the reading that met it."""
+    duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
+    condition = trigger.text or describe_trigger(trigger)
+    return f"{condition}. {trigger_state.text}{duration_note}"
+
+
 def handle_met_trigger(
     watch: Watch, trigger: Trigger, trigger_state: TriggerState, *, allow_auto_start: bool = True
 ) -> Proposal | None:
@@ -53,13 +60,10 @@ def handle_met_trigger(
     if _is_already_handled(watch, breached_since):
         return None
 
-    duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
-    condition_text = trigger.text or describe_trigger(trigger)
-    reading_text = trigger_state.text
-    description = f"{condition_text}. {reading_text}{duration_note}"
+    description = _describe_breach(trigger, trigger_state)
     incident = record_detection(
         environment,
-        title=trigger.text or reading_text,
+        title=trigger.text or trigger_state.text,
         description=description,
         severity=watch.severity,
         began_at=estimate_onset(environment, trigger, breached_since),
@@ -72,6 +76,7 @@ def handle_met_trigger(
         return None
     try:
         watch.environment = host_polling.poll_now(environment)  # refresh which release is live
+        # Without a `text` that names a release, this picks the latest eligible one from before the incident.
         target = resolve_target(watch.environment, text=None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
         return _propose_rollback(watch, incident, target, description, involved_people, allow_auto_start)
@@ -96,15 +101,18 @@ def find_pre_approved_failure(watch: Watch) -> VerificationFailure | None:
     if not pre_approvals.covers_failure(watch, failure.failed_at):
         return None
 
-    # A proposal that was rejected or cancelled is a person's decision, which the pre-approval must not override.
-    was_proposed = Rollback.objects.filter(previous=failure.deployment, proposed_at__gte=failure.failed_at).exists()
-    return None if was_proposed or _is_already_handled(watch, failure.failed_at) else failure
+    # Rejected and cancelled proposals count too, so that an automatic rollback never overrides a person's decision.
+    proposals_since_failure = Rollback.objects.filter(previous=failure.deployment, proposed_at__gte=failure.failed_at)
+    if proposals_since_failure.exists() or _is_already_handled(watch, failure.failed_at):
+        return None
+    return failure
 
 
 def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Proposal | None:
-    """Record the failure on an incident and start the pre-approved rollback. Queries providers.
+    """Open or update an incident for a release that failed verification, and roll it back. Calls providers.
 
-    Approval is requested instead if the pre-approval does not allow this run, or if the release may not be the cause.
+    The rollback starts at once if it was approved in advance and nothing suggests another cause. Otherwise it waits
+    for approval. Return None if no rollback was proposed.
     """
     watch.environment = host_polling.poll_now(watch.environment)
     if find_pre_approved_failure(watch) != failure:  # the poll may have found that another release is live
@@ -121,7 +129,7 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
         return None
 
     involved_people = conflict_of_interest.find_involved_in_verification(watch)
-    doubt_reason = _describe_doubt(watch.environment, failure)  # empty if nothing suggests another cause
+    doubt_reason = _describe_doubt(watch.environment, failure)
     try:
         target = resolve_failure_target(watch.environment, incident, allow_unverified=False)
         proposal = _propose_rollback(
@@ -145,8 +153,9 @@ def _describe_doubt(environment: Environment, failure: VerificationFailure) -> s
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, *METRIC_ROLES], failure.failed_at)
     if changed_at and changed_at > period.started_at:
         return f"The public URL, the version endpoint or a monitoring connection changed after {version} went live."
-    # An earlier outage raises no doubt if the previous release also failed verification, as that explains the outage.
-    if began_during_outage(period) and not follows_failed_release(period):
+    if began_during_outage(period):
+        if follows_failed_release(period):  # this release was expected to fix the outage
+            return ""
         return f"Synthetic checks were already failing before {version} went live."
     return ""
 
@@ -183,12 +192,13 @@ def _propose_rollback(
 ) -> Proposal | None:
     """Plan and propose a rollback, and start it at once if a pre-approval allows it. Call it outside a transaction.
 
-    `involved_people` maps the IDs of those who could have caused the trigger to what they did. They do not count as the
-    second approver. Return None if another worker proposed the rollback first.
+    `involved_people` maps a user ID to how that user may have set off the trigger. Those users cannot be the second
+    approver. Return None if another worker proposed the rollback first.
     """
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     revision = watch.playbook.published
     assert revision is not None  # only a published playbook has triggers
+    # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
     requester = pre_approval.approval_request.requester if pre_approval else watch.person
     proposal_input, draft = proposals.prepare(
         incident,

@@ -106,7 +106,7 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
     """
     row = EnvironmentReadiness.objects.select_for_update(no_key=True).get(environment=environment)
     now = database_now()
-    # A `checked_at` in the future is not trusted as evidence of a newer check.
+    # The upper bound stops a wrong, future `checked_at` from discarding every later check.
     if row.checked_at and start.started_at < row.checked_at <= now:
         return
 
@@ -119,25 +119,30 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
     row.inputs_hash = start.inputs_hash
     row.inputs_checked_at = now
 
-    # The `*_requested_at` fields track pending recheck requests. This check satisfies those made before it started.
-    was_requested_during_check = row.last_requested_at is not None and row.last_requested_at != start.last_requested_at
-    if was_requested_during_check:
+    recheck_was_requested = row.last_requested_at is not None and row.last_requested_at != start.last_requested_at
+    if recheck_was_requested:  # the request arrived during this check, so it becomes the oldest pending one
         row.first_requested_at = row.last_requested_at
     else:
-        row.first_requested_at = None
-        row.last_requested_at = None
-        next_delay = _get_next_delay(dated_results, now)
-        row.due_at = now + next_delay
-        # A successful evaluation gets the minimum delay only if it found a new problem. An urgent row then keeps its
-        # priority in the queue, so that the next check confirms the problem promptly.
-        has_new_problem = bool(results) and next_delay <= MIN_RETRY_DELAY
-        row.is_urgent = row.is_urgent and has_new_problem
+        _schedule_next_check(row, dated_results, now)
     row.save()
 
     if results:
         check = StoredCheck(environment, start.started_at, parse_results(row.results), previous_results, is_first_check)
         track_problems(check)
         record_state_change(check)
+
+
+def _schedule_next_check(row: EnvironmentReadiness, results: Sequence[StoredResult], now: datetime) -> None:
+    """Clear the row's recheck requests and set when its next check is due, without saving it."""
+    row.first_requested_at = None
+    row.last_requested_at = None
+    delay = _get_next_delay(results, now)
+    row.due_at = now + delay
+
+    # The delay is at its minimum only after a failed evaluation, which has no results, or a new problem.
+    has_new_problem = bool(results) and delay <= MIN_RETRY_DELAY
+    if not has_new_problem:  # queue priority is needed only to confirm a new problem promptly
+        row.is_urgent = False
 
 
 def _get_next_delay(results: Sequence[StoredResult], now: datetime) -> timedelta:

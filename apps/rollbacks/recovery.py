@@ -31,11 +31,11 @@ def _end(incident: Incident, state: str, reason: str, by: Person | System, ended
     The incident is locked first, so that of two runs that end together, the second sees that the first has ended.
     """
     scope.lock(incident)
-    started_runs = incident.rollbacks.filter(kind="rollback", state__in=EXCLUSIVE_STATES)
-    if ended_run:  # the engine writes its final state only when the transaction ends
-        started_runs = started_runs.exclude(pk=ended_run.pk)
-    started_groups = incident.rollback_groups.filter(finished_at=None, current_stage__gt=0)
-    if started_runs.exists() or started_groups.exists():
+    runs_in_progress = incident.rollbacks.filter(kind="rollback", state__in=EXCLUSIVE_STATES)
+    if ended_run:  # its row still looks active, because its final state is written at the end of this transaction
+        runs_in_progress = runs_in_progress.exclude(pk=ended_run.pk)
+    groups_in_progress = incident.rollback_groups.filter(finished_at=None, current_stage__gt=0)
+    if runs_in_progress.exists() or groups_in_progress.exists():
         return
     if state in APPLIED_STATES:  # the rollback took effect
         incidents.start_monitoring(incident, by=by)

@@ -85,7 +85,7 @@ def record_event(
         revises=revises,
         occurred_at=occurred_at or timezone.now(),
     )
-    batch.insert(event, last=True)
+    batch.insert(event, last=True)  # if the caller batches its writes, the event is written after the other rows
     _send_signal_on_commit(event)
     return event
 

@@ -94,24 +94,14 @@ def parse_calendar(text: str, today: date, max_rows: int = 1000) -> Table:
     return Table(tuple(rows), tuple(notes))
 
 
-def _iter_events(text: str) -> Iterator[CalendarEvent]:
-    """Yield each VEVENT with its own properties. METHOD:CANCEL marks the events that follow it as cancelled."""
-    event = None
-    nesting_depth = 0  # above 0 inside a subcomponent such as VALARM, whose properties are ignored
-    is_cancellation = False
-    for line in _iter_content_lines(text):
-        if line.name == "BEGIN" and line.value.upper() == "VEVENT":
-            event = CalendarEvent(line.line_number)
-            if is_cancellation:
-                event.properties["STATUS"] = ["CANCELLED"]
-            nesting_depth = 0
-        elif event is None:  # a calendar-level line, outside any event
-            if line.name == "METHOD":
-                is_cancellation = line.value.upper() == "CANCEL"
-        elif line.name == "END" and line.value.upper() == "VEVENT":
-            yield event
-            event = None
-        elif line.name == "BEGIN":
+def _build_event(line_number: int, body: Sequence[ContentLine], *, is_cancelled: bool) -> CalendarEvent:
+    """Build an event from the lines inside a VEVENT, ignoring those of nested components such as VALARM."""
+    event = CalendarEvent(line_number)
+    if is_cancelled:
+        event.properties["STATUS"] = ["CANCELLED"]
+    nesting_depth = 0
+    for line in body:
+        if line.name == "BEGIN":
             nesting_depth += 1
         elif line.name == "END":
             nesting_depth -= 1
@@ -119,8 +109,28 @@ def _iter_events(text: str) -> Iterator[CalendarEvent]:
             event.properties.setdefault(line.name, []).append(line.value)
             if line.changes_future_occurrences:
                 event.changes_future_occurrences = True
-    if event is not None:
-        raise ParseError(f"The event on line {event.line_number} is incomplete. Export the calendar again.")
+    return event
+
+
+def _iter_events(text: str) -> Iterator[CalendarEvent]:
+    """Yield each VEVENT of an iCalendar file. METHOD:CANCEL marks the events that follow it as cancelled."""
+    begin_line = None
+    body: list[ContentLine] = []
+    is_cancelled = False
+    for line in _iter_content_lines(text):
+        if line.name == "BEGIN" and line.value.upper() == "VEVENT":
+            begin_line = line
+            body = []
+        elif begin_line is None:  # outside any event
+            if line.name == "METHOD":
+                is_cancelled = line.value.upper() == "CANCEL"
+        elif line.name == "END" and line.value.upper() == "VEVENT":
+            yield _build_event(begin_line.line_number, body, is_cancelled=is_cancelled)
+            begin_line = None
+        else:
+            body.append(line)
+    if begin_line is not None:
+        raise ParseError(f"The event on line {begin_line.line_number} is incomplete. Export the calendar again.")
 
 
 def _iter_content_lines(text: str) -> Iterator[ContentLine]:
@@ -141,6 +151,16 @@ def _iter_content_lines(text: str) -> Iterator[ContentLine]:
         yield ContentLine(line_number, name.upper(), value.strip(), changes_future_occurrences)
 
 
+def _build_occurrence_cells(event: CalendarEvent, first_day: date, day_count: int) -> dict[str, str]:
+    """Return the cells for one occurrence of the event. `until` is its last day, or blank for a one-day event."""
+    cells = {"day": str(first_day), "until": "", "name": event.name}
+    if day_count > 1:
+        cells["until"] = str(first_day + timedelta(days=day_count - 1))
+    if status := event.get("STATUS"):
+        cells["status"] = status.lower()
+    return cells
+
+
 def _build_event_rows(
     event: CalendarEvent, overrides: Mapping[str, Sequence[CalendarEvent]], today: date
 ) -> Sequence[Row]:
@@ -156,8 +176,8 @@ def _build_event_rows(
         return [Row(event.line_number, cells, skip_reason="The event is cancelled.")]
     try:
         first_day = _parse_day(start)
-        last_day_offset = timedelta(days=_count_days(event, first_day) - 1)
-        earliest_start = today - last_day_offset  # includes an occurrence that is still in progress
+        day_count = _count_days(event, first_day)
+        earliest_start = today - timedelta(days=day_count - 1)  # includes an occurrence that is still in progress
         start_days = _list_occurrences(event, first_day, earliest_start, today)
         is_override = bool(event.get("RECURRENCE-ID"))
         own_overrides = () if is_override else overrides.get(event.get("UID"), ())
@@ -167,14 +187,10 @@ def _build_event_rows(
     if not start_days:
         return [Row(event.line_number, cells, skip_reason="The recurring event has no upcoming dates.")]
 
-    rows = []
-    for day in start_days:
-        last_day = str(day + last_day_offset) if last_day_offset else ""  # blank for a one-day event
-        occurrence_cells = {"day": str(day), "until": last_day, "name": event.name}
-        if status := event.get("STATUS"):
-            occurrence_cells["status"] = status.lower()
-        rows.append(Row(event.line_number, occurrence_cells, skip_reason=exclusions.get(day, "")))
-    return rows
+    return [
+        Row(event.line_number, _build_occurrence_cells(event, day, day_count), skip_reason=exclusions.get(day, ""))
+        for day in start_days
+    ]
 
 
 def _parse_day(value: str) -> date:

@@ -23,11 +23,13 @@ def demo_sign_in(context: template.RequestContext) -> dict[str, object]:
     accounts = access.list_accounts() if password else []
     main_team = TEAMS[0]
     accounts_by_role = {account.role: account for account in accounts if account.team_name == main_team.name}
-    featured = {accounts_by_role[role]: caption for role, caption in FEATURED_ROLES.items() if role in accounts_by_role}
+    captions_by_account = {
+        accounts_by_role[role]: caption for role, caption in FEATURED_ROLES.items() if role in accounts_by_role
+    }
     return {
         "is_demo": access.is_running_demo(),
         "password": password,
-        "featured_accounts": featured,
-        "other_accounts": [account for account in accounts if account not in featured],
+        "featured_accounts": captions_by_account,
+        "other_accounts": [account for account in accounts if account not in captions_by_account],
         "next": context.get("next", "/"),
     }

@@ -54,14 +54,15 @@ def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
     uses = list_account_uses(organisation_id)  # which environment uses which provider accounts
     connections = Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
     accounts_by_connection = {connection: get_target_accounts(connection) for connection in connections}
+
     blocks = []
     for freeze in narrow_freezes:
+        # An account that the frozen environment uses only for notifications is not blocked.
         frozen_uses = [use for use in uses if use.can_change_systems and freeze.covers(use.environment)]
         for connection, accounts in accounts_by_connection.items():
-            for use in frozen_uses:
-                if use.acts_on(accounts):
-                    blocks.append(SharedAccountBlock(freeze, connection, use))
-                    break
+            shared_use = next((use for use in frozen_uses if use.acts_on(accounts)), None)
+            if shared_use:
+                blocks.append(SharedAccountBlock(freeze, connection, shared_use))
     return blocks
 
 
@@ -81,16 +82,19 @@ def find_blocks_in_environment(
 ) -> list[SharedAccountBlock]:
     """Return the blocks on these connections that are caused by freezes of other environments.
 
-    A freeze also blocks any connection that shares a provider account with the frozen environment. `stops` is the type
-    of freeze: "rollbacks" or "deployments".
+    Freezing an environment also blocks every connection that shares a provider account with it. `stops` selects
+    freezes by what they prevent: "rollbacks" or "deployments".
     """
     freezes = Freeze.objects.active().filter(
         organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES
     )
-    requested_ids = {str(pk) for pk in connection_ids}
+    connection_keys = {str(pk) for pk in connection_ids}
     blocks = find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at"))
-    requested_blocks = [block for block in blocks if str(block.connection.pk) in requested_ids]
-    return [block for block in requested_blocks if not block.freeze.covers(environment)]
+    return [
+        block
+        for block in blocks
+        if str(block.connection.pk) in connection_keys and not block.freeze.covers(environment)
+    ]
 
 
 def find_release_blocks(environment: Environment) -> list[SharedAccountBlock]:
@@ -100,31 +104,35 @@ def find_release_blocks(environment: Environment) -> list[SharedAccountBlock]:
 
 
 def sync_blocked_connections(organisation_id: UUID) -> None:
-    """Store on each environment's kill switch the connections that freezes of other environments block.
+    """Update each environment's `FreezeSwitch` with the connections that other environments' freezes block.
 
-    A freeze blocks every connection that shares a provider account with a frozen environment. A switch lists even those
-    that its environment no longer uses, because an existing rollback plan may still name them.
+    A freeze blocks every connection that shares a provider account with the frozen environment. Connections that an
+    environment no longer uses are included, because an existing rollback plan may still name them.
     The caller must have locked the organisation.
     """
     active_freezes = Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks")
     blocks = find_shared_blocks(active_freezes.select_related(*RELATED_FIELDS))
-    changes = {}
+    new_ids_by_switch = {}
     for switch in FreezeSwitch.objects.filter(organisation_id=organisation_id).select_related("environment"):
         external_blocks = [block for block in blocks if not block.freeze.covers(switch.environment)]
         blocked_ids = sorted({str(block.connection.pk) for block in external_blocks})
         if blocked_ids != switch.frozen_connections:
-            changes[switch.pk] = blocked_ids
+            new_ids_by_switch[switch.pk] = blocked_ids
 
-    # The write lock waits for any rollback that has locked the switch to record its next provider request.
-    for switch in FreezeSwitch.objects.filter(pk__in=changes).select_for_update().order_by("pk"):
-        switch.frozen_connections = changes[switch.pk]
+    # Rollbacks lock the switch before each provider request, so this update cannot race with them.
+    for switch in FreezeSwitch.objects.filter(pk__in=new_ids_by_switch).select_for_update().order_by("pk"):
+        switch.frozen_connections = new_ids_by_switch[switch.pk]
         switch.generation += 1
         switch.save(update_fields=["frozen_connections", "generation"])
 
 
 @contextmanager
 def track_connection_change(connection: Connection) -> Iterator[None]:
-    """Wrap a change to a connection's target: record production's accounts before and after, and resync freezes."""
+    """Wrap an edit that may point the connection at another provider account.
+
+    If production uses the connection, both the old and the new account are recorded as production accounts. The
+    connections that freezes block are then recomputed, because that depends on their accounts.
+    """
     lock_organisation(connection.organisation_id)
     environments = [link.environment for link in connection.uses.select_related("environment")]
     for environment in environments:

@@ -30,36 +30,48 @@ def lock_runner(runner: Runner) -> Runner:
     return Runner.objects.select_for_update(no_key=True).get(pk=runner.pk)
 
 
-def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
-    """Replace the environment patterns, such as "shop/*", of a new or locked runner, without saving it.
-
-    `runner.environments` holds the patterns, and `runner.environment_ids` the matching environments that are approved.
-    Removals apply at once. Additions may have to wait for a second user's approval.
-    """
-    candidates = environments.list_environments(runner.organisation)
+def _list_added_environments(
+    runner: Runner, patterns: Sequence[str], candidates: Sequence[EnvironmentRef]
+) -> list[EnvironmentRef]:
+    """Return the environments that cannot use the runner yet, and that a new pattern or an exact name asks to add."""
     new_patterns = [pattern for pattern in patterns if pattern not in runner.environments]
-    # An exact `service/environment` pattern requests its environment even if the pattern is not new.
-    exact_patterns = [pattern for pattern in patterns if "/" in pattern and not pattern.endswith("*")]
-    requested = resolve_patterns([*new_patterns, *exact_patterns], candidates)
-    added_environments = [environment for environment in requested if not is_allowed(runner, environment)]
-    # A new pattern needs no approval if the current ones already cover it, as "shop/*" covers "shop/staging".
-    widening_patterns = [pattern for pattern in new_patterns if not is_covered(pattern, runner.environments)]
+    # An exact name looks like "shop/staging", as opposed to "shop/*" or "staging".
+    exact_names = [pattern for pattern in patterns if "/" in pattern and not pattern.endswith("*")]
+    matches = resolve_patterns([*new_patterns, *exact_names], candidates)
+    return [environment for environment in matches if not is_allowed(runner, environment)]
 
-    is_pending = False
-    if widening_patterns or added_environments:
-        is_pending = _request_widening(runner, widening_patterns, added_environments, by)
-    if is_pending:
-        # Leave out the additions for now, and keep the old patterns that they would replace.
-        retained = [pattern for pattern in runner.environments if is_covered(pattern, patterns)]
-        patterns = sorted({*patterns, *retained} - set(widening_patterns))
 
+def _replace_patterns(runner: Runner, patterns: Sequence[str], candidates: Sequence[EnvironmentRef]) -> None:
+    """Set the runner's name patterns, and revoke access for the environments that no longer match them."""
     runner.environment_ids = [
         environment.id for environment in candidates if _stays_allowed(runner, environment, patterns)
     ]
     runner.environments = list(patterns)
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern in patterns]
-    if not is_pending:
-        widen(runner, widening_patterns, [environment.id for environment in added_environments])
+
+
+def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
+    """Replace the environment patterns, such as "shop/*", of a new or locked runner, without saving it.
+
+    Removals apply at once. Additions may have to wait for a second user's approval.
+    """
+    old_patterns = runner.environments
+    candidates = environments.list_environments(runner.organisation)
+    added_environments = _list_added_environments(runner, patterns, candidates)
+    added_patterns = [pattern for pattern in patterns if not is_covered(pattern, old_patterns)]
+
+    awaits_approval = False
+    if added_patterns or added_environments:
+        awaits_approval = _request_widening(runner, added_patterns, added_environments, by)
+
+    if awaits_approval:
+        # For example, "shop/staging" stays in place until its replacement "shop/*" is approved.
+        retained_patterns = [pattern for pattern in old_patterns if is_covered(pattern, patterns)]
+        interim_patterns = {*patterns, *retained_patterns} - set(added_patterns)
+        _replace_patterns(runner, sorted(interim_patterns), candidates)
+    else:
+        _replace_patterns(runner, patterns, candidates)
+        widen(runner, added_patterns, [environment.id for environment in added_environments])
 
 
 def _stays_allowed(runner: Runner, environment: EnvironmentRef, patterns: Sequence[str]) -> bool:
@@ -95,9 +107,9 @@ def authorise_assignment(
 ) -> None:
     """Allow the environment to use the connection's runner, or raise InvalidInputError. Call it in a transaction.
 
-    The environment must match one of the runner's patterns, and usually needs a second user's approval. One that is
-    still being created (`is_new`) cannot have that yet. If it is production or matches a `service/*` pattern, approval
-    is requested instead of raising, and the runner rejects its jobs in the meantime.
+    The environment must match one of the runner's name patterns. After the runner's initial setup, a second user must
+    also approve. An environment that is being created (`is_new`) may be accepted while that approval is pending, but
+    the runner rejects its jobs until then.
     """
     if connection.runner is None:
         return
@@ -112,10 +124,16 @@ def authorise_assignment(
             if is_pending:
                 _validate_pending_assignment(runner, environment, matching_patterns, field=field, is_new=is_new)
                 return
+    _allow_environment(runner, environment, matching_patterns, by)
 
+
+def _allow_environment(
+    runner: Runner, environment: EnvironmentRef, matching_patterns: Sequence[str], by: Actor
+) -> None:
+    """Add the environment to the locked runner's allowlist, save it and record the change."""
     previous_ids = runner.environment_ids
     widen(runner, patterns=[], environment_ids=[environment.id])
-    # A pattern can exempt only the first environment that uses it from approval.
+    # Only the first environment to use a pattern may skip approval, so mark these patterns as used.
     runner.unused_patterns = [pattern for pattern in runner.unused_patterns if pattern not in matching_patterns]
     runner.save(update_fields=ALLOWLIST_FIELDS)
     record_new_environments(runner, previous_ids, by=by)
@@ -124,9 +142,10 @@ def authorise_assignment(
 def _validate_pending_assignment(
     runner: Runner, environment: EnvironmentRef, matching_patterns: Sequence[str], *, field: str, is_new: bool
 ) -> None:
-    """Raise InvalidInputError unless the environment may be assigned the runner while its approval is pending.
+    """Raise InvalidInputError unless the environment may be assigned the runner before a second user approves that.
 
-    This is allowed only while the environment is being created, and if it is production or matches `service/*`.
+    An existing environment must get the approval first. One that is being created (`is_new`) cannot, so it is accepted
+    if it is production or if the runner lists its whole service, as in "shop/*".
     """
     if not is_new:
         raise _build_denial(environments.get_denial(runner, environment), field)
@@ -163,9 +182,8 @@ def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
 def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
     """Return whether the environment is part of the runner's initial setup, and so needs no approval to use it.
 
-    It must be newer than the runner, never renamed, and the first to use one of the runner's patterns. If it is not
-    production, it must also be named after its kind, such as "staging", and those patterns must not match any
-    production environment.
+    An approved name pattern, such as "shop/*", admits the first new environment that uses it, provided that this is
+    the kind of environment that the approver would expect.
     """
     was_renamed = bool(environment.former_names or environment.former_services)
     if was_renamed or environment.created_at < runner.created_at:
@@ -175,9 +193,11 @@ def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
         return False
     if environment.is_production:
         return True
-    matches = resolve_patterns(patterns, environments.list_environments(runner.organisation))
-    covers_production = any(match.is_production for match in matches)
-    return environment.name == environment.kind and not covers_production
+
+    # Any other environment must be named after its kind, such as "staging", and not use a pattern meant for production.
+    matching_environments = resolve_patterns(patterns, environments.list_environments(runner.organisation))
+    patterns_cover_production = any(other.is_production for other in matching_environments)
+    return environment.name == environment.kind and not patterns_cover_production
 
 
 def _request_widening(
@@ -189,21 +209,24 @@ def _request_widening(
     """
     if runner.enrolled_at is None:  # no approval is needed before the runner enrols
         return False
-    labels = [f"{environment} ({environment.kind})" for environment in added_environments]
-    exact_names = {str(environment) for environment in added_environments}
-    labels += [pattern for pattern in patterns if pattern not in exact_names]
+    environment_labels = [f"{environment} ({environment.kind})" for environment in added_environments]
+    # A pattern such as "shop/staging" may be the name of an added environment, which must not be listed twice.
+    environment_names = {str(environment) for environment in added_environments}
+    other_patterns = [pattern for pattern in patterns if pattern not in environment_names]
+    additions = ", ".join(environment_labels + other_patterns)
+
     arguments: dict[str, object] = {
         "runner": str(runner.pk),
         "added": list(patterns),
         "environment_ids": [str(environment.id) for environment in added_environments],
     }
     change = SensitiveChange(
-        WIDEN_ACTION,
-        runner,
-        f"Allow the runner “{runner}” in more environments",
-        arguments,
-        frozenset({APPROVE}),
-        detail=f"Rollbacks in these environments could then run its jobs: {', '.join(labels)}.",
+        action=WIDEN_ACTION,
+        subject=runner,
+        title=f"Allow the runner “{runner}” in more environments",
+        arguments=arguments,
+        affected_permissions=frozenset({APPROVE}),
+        detail=f"Rollbacks in these environments could then run its jobs: {additions}.",
     )
     pending_change = request_second_approval(change, by=by)
     return pending_change is not None

@@ -161,9 +161,12 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
                 f"{target.copy_reason} This step deploys a copy of the task definition, which becomes its family's "
                 "latest revision. That needs ecs:RegisterTaskDefinition."
             )
-        current_definitions = state.resource.list_definitions(state.live or state.desired)
+
+        current_release = state.live or state.desired  # what is running, or else what the service is set to run
+        current_definitions = state.resource.list_definitions(current_release)
         if current_definitions:
-            changed_names = task_definitions.list_changed_variables(current_definitions[0], target.definition)
+            last_deployed = current_definitions[0]
+            changed_names = task_definitions.list_changed_variables(last_deployed, target.definition)
             if changed_names:
                 name_list = sanitise_text(", ".join(changed_names))
                 warnings.append(f"These variables change with the task definition: {name_list}.")
@@ -176,9 +179,11 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
         """
         warnings = list(_list_service_warnings(state.resource.service))
         container_name = str(access.settings.get("container") or "").strip()
-        definitions = state.resource.list_definitions(state.desired)
-        names = {container["name"] for definition in definitions for container in definition["containerDefinitions"]}
-        if container_name and container_name not in names:
+        definitions = state.resource.list_definitions(state.desired)  # of the release that the service is set to run
+        defined_names: set[str] = set()
+        for definition in definitions:
+            defined_names.update(container["name"] for container in definition["containerDefinitions"])
+        if container_name and container_name not in defined_names:
             warnings.append(f"The task definition has no container named “{sanitise_text(container_name)}”.")
         return [
             Finding("ok", f"Acting as {aws.get_caller_identity(access).arn}.", "identity"),

@@ -173,7 +173,7 @@ class GroupProgress:
 
     @property
     def stopped(self) -> list[MemberProgress]:
-        """The group's visible rollbacks that started and then stopped short. Those needing an operator come first."""
+        """The rollbacks that started but failed or were interrupted. Those that need an operator come first."""
         stopped_states = {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}
         if not self.group.cancel_requested:  # a cancelled run is a problem only if the group was not cancelled
             stopped_states |= {RollbackState.CANCELLED, RollbackState.SUPERSEDED}
@@ -208,8 +208,9 @@ class GroupProgress:
 
     @property
     def lapses_at(self) -> datetime | None:
-        """The deadline at which stages that are held up will be cancelled, or None if none is held up."""
-        if not self.status.waiting or self.group.approved_at is None:
+        """The time at which the remaining stages are cancelled unless they have started, or None if there is none."""
+        has_unstarted_stages = bool(self.status.waiting)
+        if not has_unstarted_stages or self.group.approved_at is None:
             return None
         if not self.group.current_stage:  # the first stage must start before the approval expires
             return self.status.expires_at
@@ -227,7 +228,9 @@ class GroupProgress:
             return None
         if self.group.pause_requested or self.is_frozen:
             return None
-        if self.group.state == RollbackState.QUEUED or any(member.frozen_steps for member in self.members):
+        if self.group.state == RollbackState.QUEUED:  # its start time is unknown
+            return None
+        if any(member.frozen_steps for member in self.members):  # a freeze blocks individual steps
             return None
         remaining = timedelta()
         for runs in self._runs_by_stage.values():
@@ -258,7 +261,7 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
 
 
 def describe_progress(progress: GroupProgress) -> str:
-    """Return one or two sentences on what the group is doing. They name only visible environments."""
+    """Summarise a multi-environment rollback in a sentence or two, naming only environments that the user may see."""
     group = progress.group
     status = progress.status
     total = len(status.members)
@@ -269,10 +272,10 @@ def describe_progress(progress: GroupProgress) -> str:
     if group.state == RollbackState.SUCCEEDED:
         return f"All {total} environments were rolled back and verified."
     if group.finished_at:
+        if group.current_stage == 0:  # it ended before the first stage started
+            return group.reason
         outcomes = _describe_outcomes(progress.members)
-        summary = f"{verified} {outcomes}".strip()
-        has_started = group.current_stage > 0
-        return summary if has_started else group.reason
+        return f"{verified} {outcomes}".strip()
     if group.state == RollbackState.NEEDS_OPERATOR:
         consequence = f" Stage {group.current_stage + 1} has not started." if status.is_blocked else ""
         problem = _describe_outcomes(progress.stopped) or "An environment that you cannot access stopped."
