@@ -51,7 +51,7 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: S
     staging_only = set(practice_environment.staging_only_connections(organisation))
     for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
         new_url = simulator_info[connection.provider]["base_url"]
-        if connection in staging_only:
+        if connection in staging_only:  # staging is the demo's practice environment, which has its own URLs
             new_url = practice_environment.base_url(connection.provider, simulator_info)
         if connection.base_url != new_url:
             _change_base_url(connection, new_url)

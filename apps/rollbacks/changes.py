@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from django.db.models import TextChoices
 
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers import registry
-from apps.rollbacks.models import Step
+from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepState
 
@@ -49,18 +49,23 @@ def get_changes(steps: Sequence[Step], plan: PlanDocument) -> list[Change]:
         if step.kind in CHANGING_KINDS and step.role not in MESSAGE_ROLES
     }
 
-    # A toggle that the run switched on and off again, such as a maintenance page, leaves nothing behind.
     for step in steps:
-        toggle = planned[step.position].get("turns_off")
-        if not toggle or step.state != StepState.SUCCEEDED:
-            continue
-        for change in list(changes.values()):
-            turned_it_on = change.position < step.position and planned[change.position].get("turns_on") == toggle
-            if turned_it_on and change.effect != Effect.UNCHANGED:
-                # Report the pair as one reverted change, without the step that turned the toggle off.
-                changes[change.position] = Change(change.position, change.name, Effect.UNDONE, change.parts)
-                changes.pop(step.position, None)
+        if step.state == StepState.SUCCEEDED and planned[step.position].get("turns_off"):
+            _collapse_toggle(changes, planned, off_position=step.position)
     return list(changes.values())
+
+
+def _collapse_toggle(changes: dict[int, Change], planned: Mapping[int, StepSpec], off_position: int) -> None:
+    """Report a toggle that was switched on and then off, such as a maintenance page, as one undone change.
+
+    Both mappings are keyed by step position. `off_position` is the step that switched the toggle off.
+    """
+    toggle = planned[off_position].get("turns_off")
+    for position, change in list(changes.items()):
+        turned_it_on = position < off_position and planned[position].get("turns_on") == toggle
+        if turned_it_on and change.effect != Effect.UNCHANGED:
+            changes[position] = Change(position, change.name, Effect.UNDONE, change.parts)
+            changes.pop(off_position, None)
 
 
 def group_by_effect(changes: Sequence[Change]) -> list[tuple[Effect, list[Change]]]:
@@ -80,11 +85,11 @@ def summarize(changes: Sequence[Change]) -> str:
 
 
 def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
-    """Describe the action that failed a run after earlier changes; return an empty string in any other case.
+    """Name the step that failed a rollback. Return "" unless it is an automated step and the run has made changes.
 
-    A provider's message covers one request and often says that nothing changed, so it cannot summarize such a run.
+    The provider's own error often says that nothing changed, which would be misleading for the run as a whole.
     """
-    # A failed step counts as finished if the run may continue past it.
+    # Find the failure that stopped the run. A failed step that the run may continue past counts as finished.
     failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
     if failed is None or failed.kind != "action":
         return ""
@@ -116,38 +121,48 @@ def is_marked_done(step: Step) -> bool:
 
 
 def get_step_change(step: Step, planned: StepSpec) -> Change:
-    """Derive what a step has changed from its state and its attempts, which are its requests to the provider.
-
-    A part is one item that the step changes, such as a flag. To compensate a step is to undo it.
-    """
+    """Derive what a step has changed from its state and its attempts (its requests to the provider)."""
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
+
+    # A part is one of several items that a step changes, such as a feature flag.
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
     possibly_applied_parts = {attempt.part for attempt in attempts if attempt.state in POSSIBLY_APPLIED_STATES}
     ambiguous_parts = possibly_applied_parts - applied_parts
-    was_fully_accepted = bool(applied_parts) and step.applied_at is not None
-    undo_sent = any(
-        attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
-    )
 
-    if step.compensated:
+    if step.compensated:  # the step was undone
         effect = Effect.UNKNOWN if ambiguous_parts else Effect.UNDONE
-    elif undo_sent:  # but not verified
+    elif _may_have_been_undone(step):
         effect = Effect.UNKNOWN
     elif is_marked_done(step):  # by an operator, without verification
         effect = Effect.MANUAL
     elif step.state == StepState.SUCCEEDED:
-        effect = Effect.UNCHANGED if not attempts and _was_already_in_place(step, planned) else Effect.CHANGED
-    elif ambiguous_parts or was_fully_accepted:  # even if every request was accepted, verification did not pass
+        had_nothing_to_do = not attempts and _was_already_in_place(step, planned)
+        effect = Effect.UNCHANGED if had_nothing_to_do else Effect.CHANGED
+    elif ambiguous_parts:
         effect = Effect.UNKNOWN
-    elif applied_parts or any(attempt.is_partial for attempt in attempts):
-        effect = Effect.PARTIAL
     else:
-        effect = Effect.UNCHANGED
+        effect = _get_unverified_effect(step, attempts)
 
     named_parts = sorted(part for part in applied_parts | ambiguous_parts if part)
     return Change(step.position, step.name, effect, tuple(named_parts))
+
+
+def _may_have_been_undone(step: Step) -> bool:
+    """Return True if a request to undo (compensate) the step may have taken effect."""
+    undo_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "compensate"]
+    return any(attempt.state in POSSIBLY_APPLIED_STATES for attempt in undo_attempts)
+
+
+def _get_unverified_effect(step: Step, attempts: Sequence[Attempt]) -> Effect:
+    """Return the effect of a step that has not succeeded, from the provider's responses to its requests."""
+    is_any_accepted = any(attempt.state in APPLIED_STATES for attempt in attempts)
+    if is_any_accepted and step.applied_at is not None:  # every request was accepted, but verification did not pass
+        return Effect.UNKNOWN
+    if is_any_accepted or any(attempt.is_partial for attempt in attempts):
+        return Effect.PARTIAL
+    return Effect.UNCHANGED
 
 
 def _was_already_in_place(step: Step, planned: StepSpec) -> bool:

@@ -168,7 +168,7 @@ def _supervise(
         _read_pipes(selector, wait_seconds)
         if time.monotonic() >= drain_deadline:
             break
-    return _Interruption()
+    return _Interruption()  # no interruption: the process exited by itself
 
 
 def _read_pipes(selector: selectors.BaseSelector, wait_seconds: float) -> None:

@@ -104,7 +104,7 @@ class ChoicesForm(forms.Form):
     def get_changes(self) -> ChoiceChanges:
         """Return the user's changes to how the document is imported. The form must be valid."""
         values = self.cleaned_data
-        roles = {}
+        roles = {}  # how to import each section of the document, by its line number
         for field_name, section_line in self.role_lines.items():
             role = values[field_name]
             roles[section_line] = None if role == PRESELECTED else Role(role)  # None restores the section's default
@@ -112,6 +112,6 @@ class ChoicesForm(forms.Form):
         return ChoiceChanges(
             roles=roles,
             answers=dict(answer_pairs),
-            discard=[int(key) for key in values["discard"].split()],
-            restore=[int(key) for key in values["restore"].split()],
+            discard=[int(draft_key) for draft_key in values["discard"].split()],
+            restore=[int(draft_key) for draft_key in values["restore"].split()],
         )

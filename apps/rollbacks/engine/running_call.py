@@ -57,14 +57,13 @@ class SupervisedCall(CallProgress):
             self._dirty = True
 
     def get_stop_reason(self) -> str:
-        """Return why the call must abort, or "". It must end before the lease expires and another worker takes over."""
+        """Return why the provider call must abort, or "" if it may continue."""
         if self._cancelled:
             return CANCELLED_MESSAGE
-        safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
-        return "" if self.heartbeat.covers(safety_margin_seconds) else LEASE_LOST_MESSAGE
+        return LEASE_LOST_MESSAGE if _is_lease_expiring(self.heartbeat) else ""
 
     def on_heartbeat(self) -> None:
-        """Check for a cancellation and save the latest progress lines."""
+        """Save any new progress lines, and check whether the run was cancelled. Cleanup calls ignore cancellation."""
         with self._write_lock:
             if self._closed:
                 return
@@ -91,7 +90,8 @@ def supervise_call(leased_run: LeasedRun, position: int, call_seconds: float) ->
     if call_seconds <= settings.ENGINE_CALL_SECONDS:
         yield CallProgress()
         return
-    is_cleanup = "turns_off" in leased_run.planned_steps[position].spec  # a cancellation must not interrupt cleanup
+    # A cleanup step turns off something temporary, such as a maintenance page. Cancelling must not interrupt it.
+    is_cleanup = "turns_off" in leased_run.planned_steps[position].spec
     progress = SupervisedCall(leased_run.lease, leased_run.heartbeat, position, is_cleanup=is_cleanup)
     leased_run.heartbeat.on_beat = progress.on_heartbeat
     try:
@@ -99,6 +99,11 @@ def supervise_call(leased_run: LeasedRun, position: int, call_seconds: float) ->
     finally:
         leased_run.heartbeat.on_beat = None
         progress.close()
+
+
+def _is_lease_expiring(heartbeat: Heartbeat) -> bool:
+    """Return True in the last sixth of the lease, which leaves time to stop before another worker takes over."""
+    return not heartbeat.covers(settings.ENGINE_LEASE_SECONDS / 6)
 
 
 @dataclass(eq=False, repr=False)
@@ -117,12 +122,11 @@ class SendPermit:
     connection_id: str
 
     def __call__(self) -> bool:
-        """Return True if a request may be sent now: the lease will last, and the database recently allowed it."""
-        safety_margin_seconds = settings.ENGINE_LEASE_SECONDS / 6
-        if not self.heartbeat.covers(safety_margin_seconds):
+        """Return True if this worker may send a request to the provider now."""
+        if _is_lease_expiring(self.heartbeat):
             return False
         now = time.monotonic()
-        if now - self.confirmed_at <= settings.ENGINE_SEND_WITHIN_SECONDS:
+        if now - self.confirmed_at <= settings.ENGINE_SEND_WITHIN_SECONDS:  # reuse a recent database check
             return True
         if not self._is_still_allowed():
             return False
@@ -130,7 +134,7 @@ class SendPermit:
         return True
 
     def _is_still_allowed(self) -> bool:
-        """Return True if this worker still holds the run, the run may send requests and no freeze applies."""
+        """Return True if this worker still holds the active run, and its environment and connection are not frozen."""
         states = ["running", "cancelling"] if self.is_cleanup else ["running"]  # cleanup runs even while cancelling
         # The fencing token changes when another worker takes over.
         leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
@@ -138,6 +142,6 @@ class SendPermit:
         is_blocked = in_environment & Q(frozen=True)
         if self.connection_id:
             is_blocked |= in_environment & Q(frozen_connections__contains=[self.connection_id])
-        if self.rollback.group_id:  # a freeze on any member stops the whole group
+        if self.rollback.group_id:  # in a multi-environment rollback, freezing one environment stops them all
             is_blocked |= Q(frozen=True, environment__rollbacks__group_id=self.rollback.group_id)
         return leased_runs.exists() and not FreezeSwitch.objects.filter(is_blocked).exists()

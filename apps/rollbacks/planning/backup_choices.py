@@ -40,7 +40,7 @@ class BackupListing:
 
 
 def fetch_backups(environment: Environment, definition: Definition) -> dict[str, list[Backup]]:
-    """Fetch the provider's backups for each backup input. Call outside a transaction.
+    """Fetch the choices for each playbook input that names a backup, by input name. Call outside a transaction.
 
     An input whose backups cannot be listed is omitted, and the user types the ID instead.
     """

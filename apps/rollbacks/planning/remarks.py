@@ -10,7 +10,7 @@ from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 
 
 def list_remarks(approval_request: ApprovalRequest) -> list[str]:
-    """Return the warnings about the target and the database schema of the plan that an approval request starts."""
+    """For a request to approve a rollback plan, return the plan's warnings about its target release and schema."""
     if approval_request.subject_kind != "plan":
         return []
     findings = Plan.objects.filter(pk=approval_request.subject_id).values_list("findings", flat=True).first() or []

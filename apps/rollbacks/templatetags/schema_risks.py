@@ -18,5 +18,7 @@ register = template.Library()
 def history_schema_risks(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[str]]:
     """Map the ID of each listed deployment to the database schema warnings about rolling back to it, if it has any."""
     targets = [row.target.deployment for row in history if not row.target.is_live]
-    verdicts = assess_targets(targets, environment.rollback_source())
-    return {pk: [verdict.loss] for pk, verdict in verdicts.items() if verdict.loss}
+    current_release = environment.rollback_source()
+    verdicts = assess_targets(targets, current_release)
+    # `loss` is the text of the warning.
+    return {deployment_id: [verdict.loss] for deployment_id, verdict in verdicts.items() if verdict.loss}

@@ -60,7 +60,8 @@ def verify_all() -> VerificationReport:
         checked_count, fault = verify_chain(organisation_id, organisation_anchors)
         report.records += checked_count
         if count_erasures(organisation_id):
-            report.erased += summarize_erasures(organisation_id).records  # entries from which a name was erased
+            # Erasing a user's personal data redacts log entries. Count those for the report.
+            report.erased += summarize_erasures(organisation_id).records
         if fault:
             report.faults.append(_format_fault(fault, checked_count))
             report.broken.append(str(organisation_id))

@@ -82,6 +82,7 @@ class RollbackGroupMember(RollbackSummaryResponse):
             losses=approval_request.losses,
             risks=approval_request.risks,
             approval_request=approval_request.pk,
+            # A request with enough votes can still be open, because the group's requests are decided together.
             is_approved=approval_request.state in {"open", "granted"} and is_satisfied(approval_request),
         )
 

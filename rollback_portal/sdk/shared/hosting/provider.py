@@ -103,19 +103,18 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         return HostedDeployments(state.releases, state.is_complete)
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
-        """Return the live release and the production pin, if any, from one read of the host.
-
-        Production is pinned if auto-promotion is off (`is_held`) and the host is configured to serve (`desired`) a
-        release other than the newest. If it serves the newest, the team simply promotes releases by hand.
-        """
+        """Return the live release, and the pin if production is held on an older release, as after a rollback."""
         state = self._fetch_state(access)
+        configured_release = state.desired  # differs from the live release during a rollout
+        is_auto_promotion_off = state.is_held
         ready_references = [release.reference for release in state.releases if release.ready]  # newest first
         newest = ready_references[0] if ready_references else ""
-        targets_older_release = bool(state.desired) and state.desired != newest
-        is_pinned = state.is_held and targets_older_release
-        promotes_manually = None if is_pinned else state.is_held  # unknown, as pinning itself turns auto-promotion off
+        targets_older_release = bool(configured_release) and configured_release != newest
+        is_pinned = is_auto_promotion_off and targets_older_release
+        # A pin turns auto-promotion off, so the team's normal setting is unknown (None) while it lasts.
+        promotes_manually = None if is_pinned else is_auto_promotion_off
 
-        moving_to = state.desired if state.desired != state.live else ""
+        moving_to = configured_release if configured_release != state.live else ""
         is_traffic_split = len(state.shares) > 1
         live = LiveRelease(
             reference=state.live,
@@ -127,7 +126,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             deployments=state.releases,
             problem=state.problem,
         )
-        pin = ProductionPin(state.desired, since=None) if is_pinned else None
+        pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
@@ -162,7 +161,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         )
 
     def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Tell approvers what the switch restores, and reject a release that the host cannot serve."""
+        """Return notes for the approvers of a rollback or promotion, or a refusal if the release is unavailable."""
         state = self._fetch_state(access)
         try:
             goal = self._get_goal(state, call)
@@ -171,7 +170,8 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             return ResolvedParameters(refusals=(str(error),))
         except MALFORMED_RESPONSE_ERRORS as error:
             raise self._build_malformed_error(error) from error
-        notes = [("ok", self.restores), ("ok", self._describe_next_release(goal))]  # (level, sentence) pairs
+        # Each note is a (level, text) pair. `self.restores` describes what this host restores with a release.
+        notes = [("ok", self.restores), ("ok", self._describe_next_release(goal))]
         is_traffic_split = len(state.shares) > 1
         if state.is_rolling_out and state.desired != goal.reference:
             notes.append(("warning", f"Another rollout is in progress. {state.describe()}"))
@@ -214,17 +214,18 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
 
         Raises UnavailableReleaseError if the host cannot serve the release.
         """
-        reference = call.parameters.get("deployment", state.desired)
+        configured_release = state.desired  # empty while traffic is split between releases
+        reference = call.parameters.get("deployment", configured_release)
         release = state.find(reference)
         if release is None:
             label = f"the release {sanitise_text(reference)}" if reference else "a single release for all traffic"
             raise UnavailableReleaseError(f"{self.name} does not list {label}.")
-        is_in_use = release.reference in (state.live, state.desired)
+        is_in_use = release.reference in (state.live, configured_release)
         # The release that is live or configured to serve is accepted even if the host does not offer it as a target.
         if not _is_usable(release) and not is_in_use:
             raise UnavailableReleaseError(f"{self.name} cannot serve {state.get_label(reference)} again.")
-        holds_new_releases = self.should_hold(state, call.action, release.reference)
-        return Goal(call.action, release, holds_new_releases, call.parameters)
+        disables_auto_promotion = self.should_hold(state, call.action, release.reference)
+        return Goal(call.action, release, disables_auto_promotion, call.parameters)
 
     def _compare(self, state: HostState[ResourceT], call: ActionCall) -> Observation:
         """Report whether the call has taken effect: new releases held back, or a release drained or made live."""
@@ -239,32 +240,33 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
         return self._compare_switch(state, call, reference)
 
     def _compare_switch(self, state: HostState[ResourceT], call: ActionCall, reference: str) -> Observation:
-        """Observe how far the switch to a release has got: not requested, rolling out, partly applied or reached."""
-        is_requested = False  # the host has accepted the switch
-        is_reached = False  # the switch is complete
+        """Observe the host's progress in switching all traffic to the release `reference`."""
+        is_accepted = False
+        is_complete = False
         if release := state.find(reference):
-            holds_new_releases = self.should_hold(state, call.action, reference)
-            goal = Goal(call.action, release, holds_new_releases, call.parameters)
-            is_requested = goal.is_requested(state)
-            is_reached = goal.is_reached(state)
-        is_unfinished = is_requested and not is_reached
+            disables_auto_promotion = self.should_hold(state, call.action, reference)
+            goal = Goal(call.action, release, disables_auto_promotion, call.parameters)
+            is_accepted = goal.is_requested(state)
+            is_complete = goal.is_reached(state)
+        has_stopped_midway = is_accepted and not is_complete and not state.is_rolling_out
 
-        # These facts are compared between observations to detect changes made by others. `desired` is the release
-        # configured to get all traffic, and is empty while traffic is split.
-        identity = {"live": state.desired} if state.desired else {"split": sorted(state.shares)}
-        observation = _build_observation(state, identity, is_desired=is_reached)
+        # `identity` is compared between observations to detect changes made by others.
+        configured_release = state.desired  # empty while traffic is split between releases
+        identity = {"live": configured_release} if configured_release else {"split": sorted(state.shares)}
+        observation = _build_observation(state, identity, is_desired=is_complete)
         return replace(
             observation,
             readings=_get_failure_readings(state, reference),
-            in_progress=is_requested and state.is_rolling_out,
-            is_partial=is_unfinished and not state.is_rolling_out,
+            in_progress=is_accepted and state.is_rolling_out,
+            is_partial=has_stopped_midway,
         )
 
     def _describe_next_release(self, goal: Goal) -> str:
         """Tell approvers whether later deployments will go live automatically after this step."""
-        if goal.hold:
+        if goal.hold:  # this step turns automatic promotion off
             return "New releases will not go live until you roll forward."
-        if self.pins and goal.action == actions.PROMOTE.name:  # on this host, promoting lifts a rollback's hold
+        # On a host that `pins`, a rollback turns automatic promotion off and promoting turns it back on.
+        if self.pins and goal.action == actions.PROMOTE.name:
             return "New releases will go live automatically again."
         return f"{self.name} does not hold new releases, so the next deployment replaces {goal.label}."
 
