@@ -34,10 +34,11 @@ EDITOR_ACTION = "changed the monitored environment or connection"
 
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
-    """Return the people who could have caused a trigger to be met: person id → action, such as “filed a report”."""
-    first_breach_stored_at = trigger_state.since or trigger_state.at
-    # The first reading in breach was taken shortly before it was stored, so it may have counted earlier reports.
-    counted_at = first_breach_stored_at - MAX_READING_GAP
+    """Return who could have caused a trigger to fire, as person ID → action, such as “filed a user report”."""
+    last_reading_at = trigger_state.at
+    breach_started_at = trigger_state.since or last_reading_at
+    # A reading is taken shortly before it is stored, so look back far enough to include every report that it counted.
+    counted_at = breach_started_at - MAX_READING_GAP
     reporter_ids = get_counted_reports(watch.environment, trigger, counted_at).values_list("entered_by", flat=True)
     editor_ids = _list_trigger_editors(watch.environment, trigger)
     involved = _first_action_by_person({"filed a user report": reporter_ids, EDITOR_ACTION: editor_ids})

@@ -53,8 +53,9 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
     for toggle in list_active_toggles(run, plan, steps):
         impact = VISITOR_IMPACT.get(toggle.name, "")
         lines.append(f"“{toggle.name}” is on. {impact}".strip())
-    operator_options = list_options(run, failure.step, None)
-    available_options = [option.label for option in operator_options if not option.why_not]  # no reason against it
+
+    operator_options = list_options(run, failure.step, None)  # no user, so permissions are not checked
+    available_options = [option.label for option in operator_options if not option.why_not]  # set only if disabled
     lines += [line for line in failure.lines if line]
     if failure.connection_url:
         lines.append(f"Connection: {settings.BASE_URL}{failure.connection_url}")

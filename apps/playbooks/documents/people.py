@@ -99,15 +99,16 @@ def slugify_role(name: str) -> str:
 
 @cache_per_block
 def find_required_roles(block: Block, label: str) -> list[str]:
-    """Return the roles whose approval a line of the block, or its label, demands."""
-    lines = [block_to_text(block)] if block.cells else block.text.split("\n")
-    demands = [line for line in (label, *lines) if DEMAND_RE.search(line) and not NEGATION_RE.search(line)]
-    return find_roles("\n".join(demands))
+    """Return the roles whose approval is required by the block or by the heading above it (`label`)."""
+    is_table_row = bool(block.cells)
+    lines = [block_to_text(block)] if is_table_row else block.text.split("\n")
+    requirements = [line for line in (label, *lines) if DEMAND_RE.search(line) and not NEGATION_RE.search(line)]
+    return find_roles("\n".join(requirements))
 
 
 @cache_per_block
 def names_only_approvers(block: Block) -> bool:
-    """Return True if the block says nothing that an approval rule cannot hold, as in “The CTO must approve”."""
+    """Return True if the block names approvers and says nothing else, as in “The CTO must approve”."""
     significant_words = re.findall(r"\w{5,}", ROLE_RE.sub("", block.text))  # skips “the”, “must” and the like
     names_role = bool(ROLE_RE.search(block.text))
     return names_role and all(APPROVAL_RE.match(word) for word in significant_words)
@@ -123,8 +124,7 @@ class ParsedApprovals(NamedTuple):
 def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> ParsedApprovals:
     """Return the approval rule stated by the blocks, each paired with its label (the heading or lead-in above it).
 
-    Try the portal's own export format, then per-severity rules, then free text. In free text, a role counts only if the
-    text or label mentions approval, so that a list of escalation contacts is not mistaken for approvers.
+    Try the portal's own export format, then per-severity rules, then free text.
     """
     passages = [_read_passage(block, label) for block, label in labelled_blocks]
     if printed_rule := _parse_printed_rules(passages):
@@ -132,7 +132,14 @@ def parse_approvals(labelled_blocks: Sequence[tuple[Block, str]]) -> ParsedAppro
     if severity_rules := _parse_severity_rules(passages):
         review_prompt = "Some severities may have no approvers listed. The draft uses the default approvers for those."
         return ParsedApprovals({"by_severity": severity_rules}, review_prompt)
+    return _parse_free_text_rule(passages)
 
+
+def _parse_free_text_rule(passages: Sequence[_Passage]) -> ParsedApprovals:
+    """Infer the approvers from passages that name a role and mention approval in their text, or else their heading.
+
+    Other passages are ignored, so that a list of escalation contacts is not mistaken for approvers.
+    """
     role_passages = [passage for passage in passages if passage.roles]
     approval_passages = [passage for passage in role_passages if APPROVAL_RE.search(passage.text)]
     if not approval_passages:
@@ -191,41 +198,39 @@ def _read_passage(block: Block, label: str) -> _Passage:
 
 
 def _infer_approval_rule(passages: Sequence[_Passage]) -> ParsedApprovals:
-    """Infer from the wording whether all or any of the named roles must approve. If unsure, add a review prompt."""
+    """Infer an approval rule from free text, with a prompt for the user to review it if it is uncertain."""
     unique_texts = dict.fromkeys(text for passage in passages for text in (passage.label, passage.text))
     text = CRITERIA_MET_RE.sub("", "\n".join(unique_texts))  # “if the criteria are met” is not a real condition
     roles = _list_unique_roles(passages)
-    has_several_roles = len(roles) > 1
     is_conditional = CONDITIONAL_RE.search(text)
-    has_varying_approvers = is_conditional and has_several_roles
-    if NEGATION_RE.search(text) or has_varying_approvers:
+    has_varying_approvers = is_conditional and len(roles) > 1
+    if NEGATION_RE.search(text) or has_varying_approvers:  # a single rule cannot express exceptions
         return ParsedApprovals(
             {}, f"Approval by {', '.join(roles)} depends on conditions. The draft uses the default approvers."
         )
 
-    mode = "all_of"
-    is_mode_unclear = False
-    if has_several_roles:
-        suggests_any = bool(ANY_OF_RE.search(text))
-        insists_on_all = re.search(r"\b(?:both|all of|must)\b", text, re.IGNORECASE)
-        if suggests_any and not insists_on_all:
-            mode = "any_of"
-        else:
-            is_mode_unclear = suggests_any or not ALL_OF_RE.search(text)
-
+    mode = _infer_approval_mode(text) if len(roles) > 1 else "all_of"
     review_prompt = ""
     unknown_roles = [name for passage in passages for name in passage.unknown_roles]
     if unknown_roles:
         review_prompt = f"Unknown role “{unknown_roles[0]}”. Set the required approvers manually."
     elif is_conditional:
         review_prompt = f"Approval by {roles[0]} is needed only in some cases. The draft always requires it."
-    elif is_mode_unclear:
+    elif mode is None:
         review_prompt = "Could not determine whether one or all of these roles must approve. The draft requires all."
 
-    rule: dict[str, Any] = {mode: roles}
+    rule: dict[str, Any] = {mode or "all_of": roles}
     if due_minutes := parse_max_minutes(text):
         rule["due_minutes"] = min(due_minutes, MAX_WAIT_MINUTES)
     return ParsedApprovals(rule, review_prompt)
+
+
+def _infer_approval_mode(text: str) -> str | None:
+    """Return "any_of" for wording like “CTO or CEO”, "all_of" for “CTO and CEO”, or None if it is ambiguous."""
+    if ANY_OF_RE.search(text):
+        also_suggests_all = re.search(r"\b(?:both|all of|must)\b", text, re.IGNORECASE)
+        return None if also_suggests_all else "any_of"
+    return "all_of" if ALL_OF_RE.search(text) else None
 
 
 def _parse_severity_rules(passages: Sequence[_Passage]) -> dict[str, Any]:

@@ -28,9 +28,9 @@ class ExternalDraft:
 
 
 def find_external_draft(draft: Revision, file: PlaybookFile, pusher_id: UUID | None) -> ExternalDraft | None:
-    """Return the draft's number and author if the pushed file merely copies it, or None if the file is its origin.
+    """Return the draft's number and author if it did not originate from the file being pushed, otherwise None.
 
-    The file is a copy if the draft was last saved in the portal, or if another user pushed it and this user pulled it.
+    That is so if the draft was last saved in the portal, or if the pusher pulled it after another user pushed it.
     """
     saves = _get_events(draft.playbook, (*EDIT_EVENT_KINDS, events.PUSHED.name))
     last_save = saves.filter(details__revision=draft.number).first()

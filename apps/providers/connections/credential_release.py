@@ -90,34 +90,34 @@ def handle_move(connection: Connection, *, by: Actor) -> None:
             pending_change = request_second_approval(_build_change(connection, credentials), by=by)
         is_released = pending_change is None  # there is no second user to ask
     except ApplicationError as error:
-        # Do not fail the move. The secrets stay withheld, and requesting approval by hand shows the user this error.
+        # Keep the connection change and withhold the secrets. The user sees this error on requesting approval manually.
         logger.info("Could not request the release of the credentials of connection %s: %s", connection.pk, error.code)
 
     if is_released:
-        bind(connection, destinations.get_current(connection, credentials))
+        bind(connection, destinations.get_current(connection, credentials))  # approves the new server
     else:
         changes = destinations.join_labels(differences)
         record_event(events.CREDENTIALS_WITHHELD, connection, by=by, name=connection.name, changes=changes)
 
 
 def handle_enrolment(connection: Connection, *, by: Actor) -> None:
-    """Decide whether the connection's secrets may go to the machine that has just enrolled as its runner.
+    """Decide whether the connection's secrets may be sent to a newly enrolled runner machine.
 
-    `by` issued the enrolment token. Secrets are sent only to the destination that they are bound to, which includes the
-    runner's enrolment, so a new enrolment normally needs a second user's approval.
+    That normally needs a second user's approval. `by` is the user who issued the enrolment token.
     """
     credentials = read_credentials_or_empty(connection)
-    bound = destinations.get_bound(connection)
+    approved = destinations.get_bound(connection)  # where the secrets may be sent so far
     current = destinations.get_current(connection, credentials)
-    is_first_enrolment = bound.runner_id == current.runner_id and bound.enrolled_at is None
+    is_first_enrolment = approved.runner_id == current.runner_id and approved.enrolled_at is None
     actor_id = str(by.pk) if by.pk else None
-    if is_first_enrolment and bound.token_issuer_id == actor_id:
-        # This user's token was already pending when the secrets were entered, so they were meant for this machine.
-        bind(connection, replace(bound, enrolled_at=current.enrolled_at, token_issuer_id=None))
+    if is_first_enrolment and approved.token_issuer_id == actor_id:
+        # The secrets were entered while this user's token awaited use, so approve the machine that used it.
+        bind(connection, replace(approved, enrolled_at=current.enrolled_at, token_issuer_id=None))
 
     differences = destinations.list_differences(connection, credentials)
-    if all(difference.is_enrolment for difference in differences):
-        handle_move(connection, by=by)  # requests approval if anything differs
+    is_otherwise_unchanged = all(difference.is_enrolment for difference in differences)
+    if is_otherwise_unchanged:
+        handle_move(connection, by=by)  # requests approval of the machine, unless it was approved above
     else:
         # Something else, such as the URL, changed too. Issuing a token is not consent to that, so request nothing.
         withdraw_requests(connection, by=by, reason="the connection's runner was enrolled")
@@ -185,9 +185,9 @@ def _release(connection: Connection, credentials: Mapping[str, object], by: Acto
 
 
 def _build_change(connection: Connection, credentials: Mapping[str, object]) -> SensitiveChange:
-    """Describe the release of the credentials for a second user to approve."""
-    differences = destinations.list_differences(connection, credentials)
-    # Each difference gets an equal share, so that a long one cannot push another out of the approver's view.
+    """Build the request for a second user to approve sending the stored credentials to a changed destination."""
+    differences = destinations.list_differences(connection, credentials)  # such as a new URL or runner
+    # Truncate each line separately, so that a long one cannot push another out of the approver's view.
     max_length = MAX_DETAIL_LENGTH // len(differences) - len("; ")
     lines = [Truncator(f"{difference.label}: {difference.value}").chars(max_length) for difference in differences]
     destination = destinations.get_current(connection, credentials)

@@ -43,7 +43,7 @@ def withdraw(jobs: QuerySet[RunnerJob], reason: str) -> int:
         result=asdict(JobResult(JobStatus.NOT_STARTED, reason)),
         encrypted_payload="",
         finished_at=Now(),
-        collected_at=Now(),
+        collected_at=Now(),  # closes the job: no worker needs to read this result
     )
 
 

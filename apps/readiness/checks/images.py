@@ -25,8 +25,10 @@ INSTRUCTION_BY_RISK = {
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Report on the target's images, and on missing images of a newer candidate or of the live release."""
-    if context.keeps_release or context.host_report is None:  # no release is replaced, or no host lists images
+    """Check that the container images needed for a rollback are still in their registries."""
+    if context.keeps_release:  # the playbook deploys nothing
+        return
+    if context.host_report is None:  # no hosting provider lists the images
         return
     targets = candidates.list_targets(context.environment, context.now)
     if skipped := _find_skipped_target(context, targets):
@@ -35,9 +37,13 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         target_report = context.target.image_report
         if target_report:
             yield _build_target_result(context, context.target, target_report)
+    yield from _check_live_images(context, targets)
 
+
+def _check_live_images(context: CheckContext, targets: list[Target]) -> Iterator[CheckResult]:
+    """Warn if the live release has lost images, because it becomes the rollback target after the next release."""
     live = next((target.deployment for target in targets if target.is_live), None)
-    if live is None or live == context.target:
+    if live is None or live == context.target:  # the current rollback target is checked separately
         return
     live_report = live.image_report
     if live_report and live_report.state in (ImageState.MISSING_BUT_RUNNING, ImageState.INCOMPLETE):
@@ -45,24 +51,23 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 
 def _find_skipped_target(context: CheckContext, targets: list[Target]) -> Target | None:
-    """Return the newest deployment that would be the default target if none of its images were missing."""
-    for target in targets:  # newest first, so stop at the actual default
-        if target.deployment == context.target:
+    """Return the newest rollback candidate that was passed over only because one of its images is missing."""
+    for candidate in targets:  # newest first
+        is_selected = candidate.deployment == context.target
+        if is_selected:
             break
-        if target.is_eligible_if_available and target.availability.is_image_missing:
-            return target
+        if candidate.is_eligible_if_available and candidate.availability.is_image_missing:
+            return candidate
     return None
 
 
 def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult:
-    """Report a release that cannot be the target because an image is missing. It blocks rollbacks if no other can.
-
-    The cause keys are those of the target check, so that the problem is notified only once.
-    """
+    """Report a release that cannot be restored because one of its images is missing."""
     message = f"{skipped.deployment} cannot be restored. {skipped.usable_reason}"
     fix = Fix(RESTORE_INSTRUCTION, context.service_url)
     environment_id = context.environment.pk
-    if context.target is None:
+    # Notifications are deduplicated by cause, so reuse the causes that the rollback target check reports.
+    if context.target is None:  # there is no other release to roll back to
         return CheckResult(CheckName.IMAGES, ReadinessState.NOT_READY, message, f"no_target:{environment_id}", fix)
     return CheckResult(CheckName.IMAGES, ReadinessState.AT_RISK, message, f"target_gone:{environment_id}", fix)
 

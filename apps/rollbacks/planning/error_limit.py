@@ -20,11 +20,9 @@ ERROR_RATE_CHECK, METRIC_ROLES = "error_rate", ("metrics", "errors")
 
 
 def add_error_rate_checks(definition: Definition, environment: Environment) -> Definition:
-    """Return the playbook with an error rate check added to the run and to its follow-up checks.
+    """Return the playbook with an error rate check after its last change, and in its follow-up checks.
 
-    The check comes right after the last change, before any notification of recovery. If the playbook has a URL check
-    there, the threshold is added to it so that step numbers stay the same; otherwise a new step is inserted. Nothing is
-    added if the external probe has never measured this environment.
+    Nothing is added if the playbook changes nothing, or if the external probe has never measured this environment.
     """
     changing_steps = list_changing_steps(definition, get_installed_catalogue())
     change_indexes = [
@@ -33,22 +31,31 @@ def add_error_rate_checks(definition: Definition, environment: Environment) -> D
     if not change_indexes or not environment.probe_rounds.exists():
         return definition
 
-    # Move past the checks that directly follow the last change, and remember the last URL check among them.
-    steps = list(definition.steps)
-    insert_index = change_indexes[-1] + 1
-    url_check_index = None
-    while insert_index < len(steps) and isinstance(steps[insert_index], CheckStep):
-        if _is_url_check(steps[insert_index]):
-            url_check_index = insert_index
-        insert_index += 1
-
     check_step = _build_error_rate_check(environment)
-    if url_check_index is None:
-        steps.insert(insert_index, check_step)
-    else:
-        steps[url_check_index] = _add_threshold(steps[url_check_index], environment)
+    steps = _insert_error_rate_check(definition, environment, check_step, last_change_index=change_indexes[-1])
     follow_up_stages = _add_follow_up_checks(definition, environment, check_step)
-    return replace(definition, steps=tuple(steps), verification=follow_up_stages)
+    return replace(definition, steps=steps, verification=follow_up_stages)
+
+
+def _insert_error_rate_check(
+    definition: Definition, environment: Environment, check_step: CheckStep, last_change_index: int
+) -> tuple[Step, ...]:
+    """Add `check_step` to the checks that directly follow the last change, before any notification of recovery.
+
+    If they include a URL check, add the error threshold to that instead, so that step numbers stay the same.
+    """
+    steps = list(definition.steps)
+    checks_start = last_change_index + 1
+    checks_end = checks_start
+    while checks_end < len(steps) and isinstance(steps[checks_end], CheckStep):
+        checks_end += 1
+
+    for index in reversed(range(checks_start, checks_end)):
+        if _is_url_check(steps[index]):
+            steps[index] = _add_threshold(steps[index], environment)
+            return tuple(steps)
+    steps.insert(checks_end, check_step)
+    return tuple(steps)
 
 
 def _is_url_check(step: Step) -> bool:
@@ -71,7 +78,7 @@ def _build_error_rate_check(environment: Environment) -> CheckStep:
 
 
 def _add_follow_up_checks(definition: Definition, environment: Environment, check_step: CheckStep) -> tuple[Stage, ...]:
-    """Add the check to the follow-up stages, or add a default stage if the playbook has no follow-up checks."""
+    """Add the check to each follow-up stage that already has checks. If none has, prepend a default stage."""
     if any(stage.checks for stage in definition.verification):
         return tuple(
             replace(stage, checks=(*stage.checks, check_step)) if stage.checks else stage
@@ -94,9 +101,9 @@ def _build_metric_checks(environment: Environment) -> list[CheckStep]:
     parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": upper_bound}
     check_steps = []
     for binding in role_bindings:
-        offers = get_installed_catalogue().get_checks(f"{binding.role}.{ERROR_RATE_CHECK}")
-        reports_error_rate = any(offer.provider.slug == binding.connection.provider for offer in offers)
-        if reports_error_rate:
+        provider_checks = get_installed_catalogue().get_checks(f"{binding.role}.{ERROR_RATE_CHECK}")
+        supporting_providers = {provider_check.provider.slug for provider_check in provider_checks}
+        if binding.connection.provider in supporting_providers:
             name = f"Error rate in {binding.connection.name} is below {threshold:g}%"
             check = Check(role=binding.role, name=ERROR_RATE_CHECK, parameters=parameters)
             check_steps.append(CheckStep(name=name, check=check))

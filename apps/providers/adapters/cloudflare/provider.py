@@ -123,7 +123,7 @@ class Cloudflare(HostingProvider[Project]):
         return findings
 
     def switch(self, access: ConnectionConfig, state: ProjectState, goal: Goal, changes: ChangeSender) -> None:
-        """Send one request, unless the release already gets all traffic."""
+        """Route all traffic to the release in `goal`, unless that has already been requested."""
         if goal.is_requested(state):
             return
         if _is_pages(access):
@@ -140,7 +140,7 @@ class Cloudflare(HostingProvider[Project]):
         return outcome
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that undoes `call`. If changed secrets required `force` one way, they do so going back."""
+        """Return the call that undoes `call`. It keeps `force`, which permits deploying despite changed secrets."""
         inverse = super().inverse_of(call, baseline)
         if inverse and call.parameters.get(workers.FORCE.name):
             return replace(inverse, parameters={**inverse.parameters, workers.FORCE.name: True})

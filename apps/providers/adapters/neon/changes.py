@@ -92,12 +92,18 @@ def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Atte
     name = progress.build_copy_name(branch, attempt)
     # The end of the name is unique to this step, so a retry can find a copy that an earlier attempt created.
     name_suffix = f"-copy-{progress.get_step_suffix(attempt)}"
-    if call.parameters.get("kind") != "snapshot":
-        if progress.find_by_name_suffix(branches, name_suffix):
-            return outcomes.already_done(f"Safety copy {name} already exists.")
-        branch_fields = {"name": name, "parent_id": branch["id"]}
-        return _create_branch(access, attempt, branch_fields, endpoints=[], success_message=f"Neon is creating {name}.")
+    if call.parameters.get("kind") == "snapshot":
+        return _create_snapshot(access, attempt, branch, name, name_suffix)
+    if progress.find_by_name_suffix(branches, name_suffix):
+        return outcomes.already_done(f"Safety copy {name} already exists.")
+    branch_fields = {"name": name, "parent_id": branch["id"]}
+    return _create_branch(access, attempt, branch_fields, endpoints=[], success_message=f"Neon is creating {name}.")
 
+
+def _create_snapshot(
+    access: ConnectionConfig, attempt: AttemptContext, branch: Record, name: str, name_suffix: str
+) -> Outcome:
+    """Snapshot the branch, unless an earlier attempt created a snapshot whose name ends in `name_suffix`."""
     existing_snapshots = read_restore_prerequisite(lambda: client.list_snapshots(access))
     if progress.find_by_name_suffix(existing_snapshots, name_suffix):
         return outcomes.already_done(f"Snapshot {name} already exists.")
@@ -121,6 +127,7 @@ def list_restore_blockers(
         return [*blockers, *limits.list_retention_errors(access, branch, point, datetime.now(UTC))]
     if call.action == "restore_snapshot":
         return [*blockers, *snapshots.list_lookup_errors(client.list_snapshots(access), call.parameters["snapshot"])]
+    # The remaining action restores from the backup branch of an earlier restore.
     return [*blockers, *_list_source_blockers(access, call, branch, branches)]
 
 

@@ -71,7 +71,7 @@ def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
 
 
 def observe_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report whether this step has backed up its tables. Only a copy that carries this step's marker counts."""
+    """Report whether this step has backed up its tables. The marker tells its copy from others of the same name."""
     name = call.parameters["copy"]
     tables = call.parameters["tables"]
     with read_only_connection(access) as connection:

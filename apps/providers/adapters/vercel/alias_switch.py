@@ -38,7 +38,7 @@ ADVICE_BY_ERROR_CODE = {
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Observe which deployment the alias points to."""
+    """Observe which deployment the alias serves. `identity` is compared to detect drift; `readings` is for display."""
     alias = call.parameters["alias"]
     target_id = call.parameters["deployment"]
     path = f"/v4/aliases/{quote_path_segment(alias, 'a domain', MAX_HOSTNAME_LENGTH)}"

@@ -104,9 +104,7 @@ class GroupProposalForm:
 
         `rows` maps environment IDs to field values. `preset` names a predefined assignment of environments to stages.
         """
-        queryset = Environment.objects.visible_to(person).active().select_related("service", "live", "desired")
-        visible_by_id = queryset.in_bulk(rows)
-        visible = [visible_by_id[environment_id] for environment_id in rows if environment_id in visible_by_id]
+        visible = _list_visible_environments(person, rows)
         environments = [environment for environment in visible if may_propose(person, environment)]
         self.denied_environments = [environment for environment in visible if environment not in environments]
         self.error = ""
@@ -121,7 +119,7 @@ class GroupProposalForm:
                 environment,
                 self._list_playbooks(incident, environment),
                 rows[environment.pk],
-                max_stage=max(len(environments), 2),
+                max_stage=max(len(environments), 2),  # one stage per environment; a group has at least two members
                 is_submitted=is_submitted,
                 unfinished_run=unfinished_runs.get(environment.pk),
             )
@@ -139,21 +137,19 @@ class GroupProposalForm:
 
     @property
     def presets(self) -> list[tuple[str, str, bool]]:
-        """The (name, label, is_current) of each preset, which is a predefined assignment of environments to stages.
-
-        Duplicates are detected over all listed environments; `is_current` considers only the selected ones.
-        """
+        """The (name, label, is_current) of each distinct preset: a predefined assignment of environments to stages."""
         all_environments = [member.environment for member in self.members]
         selected_environments = [member.environment for member in self.selected]
         current_stages = [member.values["stage"] for member in self.selected]
 
-        seen_orders = []
+        seen_assignments = []
         choices = []
         for name, preset in PRESETS.items():
-            order = preset.assign(all_environments)
-            if order in seen_orders:  # an earlier preset assigns the same stages
+            assignment = preset.assign(all_environments)
+            if assignment in seen_assignments:  # an earlier preset has the same effect
                 continue
-            seen_orders.append(order)
+            seen_assignments.append(assignment)
+            # A preset is current if applying it would not change the stage of any selected environment.
             preset_stages = [str(stage) for stage in preset.assign(selected_environments)]
             is_current = preset_stages == current_stages
             choices.append((name, preset.label, is_current))
@@ -199,6 +195,13 @@ def _apply_preset(preset: Preset, environments: Iterable[Environment], rows: Row
     for environment, stage in zip(selected, preset.assign(selected), strict=True):
         updated_rows[environment.pk] = {**rows[environment.pk], "stage": str(stage)}
     return updated_rows
+
+
+def _list_visible_environments(person: Person, rows: Rows) -> list[Environment]:
+    """Return the active environments that the person can see, in the order of `rows` (keyed by environment ID)."""
+    queryset = Environment.objects.visible_to(person).active().select_related("service", "live", "desired")
+    environments_by_id = queryset.in_bulk(rows)
+    return [environments_by_id[environment_id] for environment_id in rows if environment_id in environments_by_id]
 
 
 def _map_unfinished_runs(environments: Sequence[Environment]) -> Mapping[UUID, Rollback]:
