@@ -115,25 +115,34 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     return incidents
 
 
+def _has_earlier_run() -> Exists:
+    """Return whether another run of the outer run's incident was approved first.
+
+    The outer query must alias `decided_at` to the approval time of its run, or of that run's group.
+    """
+    # Comparing the group's approval time excludes the outer run's own group.
+    is_ungrouped_or_in_earlier_group = Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at"))
+    earlier_runs = _get_approved_rollbacks().filter(
+        is_ungrouped_or_in_earlier_group, incident=OuterRef("incident"), approved_at__lt=OuterRef("decided_at")
+    )
+    return Exists(earlier_runs)
+
+
+def _has_failed_follow_up() -> Case:
+    """Return whether a post-rollback check failed for the outer run, or for any run in its group."""
+    failed_follow_ups = FollowUpStage.objects.filter(state=StageState.FAILED)
+    return Case(
+        When(group=None, then=Exists(failed_follow_ups.filter(rollback=OuterRef("pk")))),
+        default=Exists(failed_follow_ups.filter(rollback__group=OuterRef("group"))),
+    )
+
+
 def select_runs(selection: Selection) -> QuerySet[Rollback]:
     """Return the selected approved runs. Each counts in the month in which its incident was declared.
 
     A coordinated rollback is a group of runs. Each of them takes its times and outcome from the group, and callers
     must count the group once.
     """
-    # Runs of the same incident that were approved earlier, along with their group if they have one. The group test
-    # excludes the outer run's own group. `decided_at`, aliased below, is when the outer run or its group was approved.
-    earlier_runs = _get_approved_rollbacks().filter(
-        Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at")),
-        incident=OuterRef("incident"),
-        approved_at__lt=OuterRef("decided_at"),
-    )
-    # Follow-up stages are the checks after a run. In a group, a failure of any run's checks counts.
-    failed_follow_ups = FollowUpStage.objects.filter(state=StageState.FAILED)
-    follow_up_failed = Case(
-        When(group=None, then=Exists(failed_follow_ups.filter(rollback=OuterRef("pk")))),
-        default=Exists(failed_follow_ups.filter(rollback__group=OuterRef("group"))),
-    )
     ended_at = Case(When(group=None, then="finished_at"), default="group__finished_at")
     runs: QuerySet[Rollback] = (
         _get_approved_rollbacks()
@@ -142,8 +151,8 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
         .alias(
             time_to_decide=F("decided_at") - F("incident__declared_at"),
             time_to_recover=ended_at - F("decided_at"),
-            has_earlier_run=Exists(earlier_runs),
-            follow_up_failed=follow_up_failed,
+            has_earlier_run=_has_earlier_run(),
+            follow_up_failed=_has_failed_follow_up(),
         )
     )
 
@@ -190,30 +199,34 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[G
     stats: dict[str, dict[GroupKey, dict[str, MetricStats]]] = {
         grouping: defaultdict(dict) for grouping in (OVERALL, *groupings)
     }
+    groupings = tuple(dict.fromkeys(groupings))  # without duplicates
     # One query reads all the incident metrics, and another all the rollback metrics.
     for get_rows in (select_incidents, select_runs):
-        is_incident = get_rows is select_incidents
         sources = {name: source for name, source in METRIC_SOURCES.items() if source.get_rows is get_rows}
-        value_columns = [_build_value_expression(source) for source in sources.values()]
-        group_columns = {
-            grouping: _get_group_expression(selection, grouping, is_incident=is_incident) for grouping in groupings
-        }
-        queryset: QuerySet[Incident] | QuerySet[Rollback]
-        case_id: F | Coalesce  # rows with the same case ID count once
-        if is_incident:
-            queryset = select_incidents(selection)
-            case_id = F("pk")
-        else:
-            queryset = _alias_data_loss(select_runs(selection))
-            case_id = Coalesce("group_id", "pk", output_field=UUIDField())  # a group of runs is one rollback
-        # Each row has one value per metric, then one key per grouping, then the case ID.
-        rows = list(queryset.order_by().values_list(*value_columns, *group_columns.values(), case_id))
-
+        rows = _load_metric_rows(selection, sources, groupings, is_incident=get_rows is select_incidents)
         stats[OVERALL][OVERALL] |= _compute_group_stats(sources, rows)
-        for column, grouping in enumerate(group_columns, start=len(value_columns)):
+        first_group_column = len(sources)  # the group keys follow the metric values
+        for column, grouping in enumerate(groupings, start=first_group_column):
             for group, group_rows in _group_by_column(rows, column).items():
                 stats[grouping][group] |= _compute_group_stats(sources, group_rows)
     return stats
+
+
+def _load_metric_rows(
+    selection: Selection, sources: dict[str, MetricSource], groupings: Sequence[str], *, is_incident: bool
+) -> Sequence[Sequence[object]]:
+    """Return a row per incident or run: a value for each metric, a key for each grouping, and an ID to count it by."""
+    value_columns = [_build_value_expression(source) for source in sources.values()]
+    group_columns = [_get_group_expression(selection, grouping, is_incident=is_incident) for grouping in groupings]
+    queryset: QuerySet[Incident] | QuerySet[Rollback]
+    case_id: F | Coalesce
+    if is_incident:
+        queryset = select_incidents(selection)
+        case_id = F("pk")
+    else:
+        queryset = _alias_data_loss(select_runs(selection))
+        case_id = Coalesce("group_id", "pk", output_field=UUIDField())  # coordinated runs count as one rollback
+    return list(queryset.order_by().values_list(*value_columns, *group_columns, case_id))
 
 
 def _compute_group_stats(sources: dict[str, MetricSource], rows: Sequence[Sequence[object]]) -> dict[str, MetricStats]:
@@ -232,32 +245,37 @@ def _compute_group_stats(sources: dict[str, MetricSource], rows: Sequence[Sequen
 
 
 def select_cases(selection: Selection, metric: Metric, missed_target: float | None = None) -> QuerySet[Any]:
-    """Return the incidents or runs behind a metric. With `missed_target`, return only those that miss that target.
-
-    For a ratio, the annotation `good` says whether a row is in the numerator, even if the ratio counts bad outcomes.
-    For other metrics, the annotation `took` is the measured value: a duration or a percentage.
-    """
+    """Return the incidents or runs behind a metric. With `missed_target`, return only those that miss that target."""
     source = METRIC_SOURCES[metric.name]
     rows = source.get_rows(selection).filter(source.case_filter)
     if metric is LOSS_RATE:
-        rows = _alias_data_loss(rows)
+        rows = _alias_data_loss(rows)  # this metric's filter refers to the alias
     if source.get_rows is select_runs:  # the runs of a group are one rollback, so list only the first
         earlier_members = select_runs(selection).filter(group=OuterRef("group"), number__lt=OuterRef("number"))
         rows = rows.filter(Q(group=None) | ~Exists(earlier_members)).select_related("incident__service", "group")
     else:
         rows = rows.select_related("service")
 
-    if source.match_filter is not None:  # the metric is a ratio
-        rows = rows.annotate(good=ExpressionWrapper(source.match_filter, BooleanField()))
-        if missed_target is None:
-            return rows
-        # If a higher ratio is better, the misses are the rows outside the numerator. Otherwise they are those in it.
-        return rows.filter(good=not metric.higher_is_better)
+    if source.match_filter is not None:  # only ratio metrics have one
+        return _select_ratio_cases(rows, metric, source.match_filter, only_misses=missed_target is not None)
+    return _select_measured_cases(rows, source, missed_target)
 
-    rows = rows.annotate(took=F(source.value_field))
-    if missed_target is None:
+
+def _select_ratio_cases(rows: QuerySet[Any], metric: Metric, numerator: Q, *, only_misses: bool) -> QuerySet[Any]:
+    """Annotate whether each row is in the ratio's numerator. The annotation is named `good` even for a failure rate."""
+    rows = rows.annotate(good=ExpressionWrapper(numerator, BooleanField()))
+    if not only_misses:
         return rows
-    threshold = timedelta(minutes=missed_target) if source.output_field is DurationField else missed_target
+    numerator_counts_misses = not metric.higher_is_better
+    return rows.filter(good=numerator_counts_misses)
+
+
+def _select_measured_cases(rows: QuerySet[Any], source: MetricSource, target: float | None) -> QuerySet[Any]:
+    """Annotate each row's duration or percentage as `took`. With a target, keep only the rows that exceed it."""
+    rows = rows.annotate(took=F(source.value_field))
+    if target is None:
+        return rows
+    threshold = timedelta(minutes=target) if source.output_field is DurationField else target
     return rows.filter(took__gt=threshold)
 
 

@@ -66,10 +66,10 @@ def get_definition(revision: Revision) -> Definition:
 
 
 def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
-    """Return the installed providers' capabilities together with the organisation's roles and playbooks.
+    """Return what playbooks are linted against: provider capabilities and the organisation's roles and playbooks.
 
-    `stale` has `(field, message)` pairs that tell the linter why a playbook may be out of date. Four queries regardless
-    of size, and a fifth for definitions that this process has not cached.
+    `stale` lists reasons why the linted playbook may be out of date, as `(field, message)` pairs.
+    Runs four queries, or five on a definition cache miss.
     """
     roles = _load_roles(organisation_id)
     slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
@@ -119,16 +119,17 @@ class _Roles(NamedTuple):
 
 
 def _load_roles(organisation_id: UUID) -> _Roles:
-    """Return each role's active holders and its permissions in any scope, in one query."""
-    active_holdings = RoleAssignment.objects.filter(
+    """Return the IDs of each role's active members, and all its permissions, global or scoped. One query."""
+    active_assignments = RoleAssignment.objects.filter(
         role=OuterRef("pk"), person__active=True, person__user__is_active=True
     )
+    holder_ids = ArraySubquery(active_assignments.order_by().values(key=Cast("person", TextField())))
     roles = Role.objects.filter(organisation_id=organisation_id).order_by()
-    holder_ids = ArraySubquery(active_holdings.order_by().values(key=Cast("person", TextField())))
+    rows = roles.values_list("slug", "permission_codes", "grants__permission_codes", holder_ids)
+
     holders: dict[str, frozenset[str]] = {}
     permissions: dict[str, frozenset[str]] = {}
     # The join returns a role once for each of its scoped grants, so its permissions accumulate.
-    rows = roles.values_list("slug", "permission_codes", "grants__permission_codes", holder_ids)
     for slug, role_permissions, scoped_permissions, person_ids in rows:
         holders[slug] = frozenset(person_ids)
         earlier_permissions = permissions.get(slug, frozenset())
@@ -176,7 +177,7 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
         isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps
     )
     minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
-    return (
+    return (  # False sorts before True
         not is_tailored,
         recovery.data_loss != DataLoss.NEVER,
         not uses_hosting_rollback,
@@ -200,14 +201,16 @@ def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
 
 
 def with_definitions(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Definition]]:
-    """Pair published playbooks with their definitions. Their text is loaded only if the definition is not cached."""
-    # `select_related(None)` drops the caller's joins.
-    queryset = playbooks.select_related(None).select_related("published").defer("published__content")
-    versioned = queryset.annotate(version=ROW_VERSION)  # changes whenever the revision's row does; keys the cache
-    playbooks_and_revision_ids = [(playbook, playbook.published_id) for playbook in versioned if playbook.published_id]
-    row_versions = {revision_id: playbook.version for playbook, revision_id in playbooks_and_revision_ids}
+    """Pair each published playbook with its parsed definition. Unpublished playbooks are left out."""
+    queryset = (
+        playbooks.select_related(None)  # drops the caller's joins
+        .select_related("published")
+        .defer("published__content")  # needed only on a cache miss
+        .annotate(version=ROW_VERSION)  # part of the cache key; changes whenever the revision's row does
+    )
+    row_versions = {playbook.published_id: playbook.version for playbook in queryset if playbook.published_id}
     definitions = _load_definitions(row_versions)
-    return [(playbook, definitions[revision_id]) for playbook, revision_id in playbooks_and_revision_ids]
+    return [(playbook, definitions[playbook.published_id]) for playbook in queryset if playbook.published_id]
 
 
 def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:

@@ -41,12 +41,17 @@ def _iter_sql_sources(argv: Sequence[str], directory: str) -> Iterator[str]:
     for arg in argv[1:]:
         yield arg
         yield re.sub(r"\A(--[\w-]+=|-\w*?c)", "", arg)  # strips the option from `--command=SQL`, `-cSQL` or `-1cSQL`
-        _, _, long_option_value = arg.partition("=")
-        short_option_value = re.sub(r"\A-\w*?f", "", arg)  # strips the option from `-fFILE` or `-1fFILE`
-        possible_file_names = {name for name in (arg, long_option_value, short_option_value) if name}
-        for file_name in possible_file_names:
-            try:
-                with (Path(directory) / file_name).open(errors="replace") as file:
-                    yield file.read(MAX_SCRIPT_LENGTH + 1)  # the extra character reveals an oversized script
-            except OSError:
-                continue  # not a file, or one that psql, running as the same user, cannot read either
+        yield from _iter_file_contents(arg, directory)
+
+
+def _iter_file_contents(arg: str, directory: str) -> Iterator[str]:
+    """Yield the content of each readable file that a psql argument might name."""
+    _, _, long_option_value = arg.partition("=")  # `--file=FILE`
+    short_option_value = re.sub(r"\A-\w*?f", "", arg)  # `-fFILE` or `-1fFILE`
+    possible_file_names = {name for name in (arg, long_option_value, short_option_value) if name}
+    for file_name in possible_file_names:
+        try:
+            with (Path(directory) / file_name).open(errors="replace") as file:
+                yield file.read(MAX_SCRIPT_LENGTH + 1)  # the extra character reveals an oversized script
+        except OSError:
+            continue  # not a file, or one that psql, running as the same user, cannot read either

@@ -48,7 +48,7 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
     rest_api.require_scope(request, rest_api.ADMIN)
     component_names = {}
     for environment_id, name in body.components.items():
-        # Errors use the field's legacy name, `parts`.
+        # "parts" is the legacy name of `components`, which error responses still use.
         environment = rest_api.resolve_reference(Environment, request, "parts", pk=environment_id)
         component_names[environment.pk] = name
     email_connection = None

@@ -34,39 +34,43 @@ class PrintedConnection:
 def select_connections(uses: Iterable[str], connections: Sequence[PrintedConnection]) -> list[PrintedConnection]:
     """Return the connections that a printed runbook needs for these actions, with only the settings that it shows.
 
-    `uses` are action names in the form "<connection role>.<action>".
+    `uses` are action names in the form "<connection role>.<action>", such as "hosting.rollback".
     """
-    # The text of the manual instructions by role and provider. A setting is shown if it occurs there as `{name}`.
-    templates: dict[tuple[str, str], str] = defaultdict(str)
+    instructions: dict[tuple[str, str], str] = defaultdict(str)  # by role and provider
     provider_names = {}
     for use in uses:
         role, _, _ = use.partition(".")
         for action in _get_declared_actions(use).values():
             provider_names[action.provider] = action.name
-            templates[role, action.provider] += _join_templates(action)
+            instructions[role, action.provider] += _join_templates(action)
 
-    relevant = [connection for connection in connections if (connection.role, connection.provider) in templates]
+    relevant = [connection for connection in connections if (connection.role, connection.provider) in instructions]
     count_by_role = Counter(connection.role for connection in relevant)
     selected = []
     for connection in relevant:
         if count_by_role[connection.role] > MAX_LISTED_CONNECTIONS:
-            # Too many to list: these collapse into one generic entry per provider when duplicates are removed.
-            selected.append(replace(connection, label=provider_names[connection.provider], settings=None))
-        elif connection.settings:
-            template = templates[connection.role, connection.provider]
-            used_settings = {name: value for name, value in connection.settings.items() if f"{{{name}}}" in template}
-            selected.append(replace(connection, settings=used_settings))
+            # Too many to list, so name only the provider. The resulting duplicates are removed below.
+            entry = replace(connection, label=provider_names[connection.provider], settings=None)
         else:
-            selected.append(connection)
+            entry = _drop_unused_settings(connection, instructions[connection.role, connection.provider])
+        selected.append(entry)
     return list(dict.fromkeys(selected))
 
 
+def _drop_unused_settings(connection: PrintedConnection, template: str) -> PrintedConnection:
+    """Return the connection with only the settings that occur in the template as `{name}`."""
+    if not connection.settings:
+        return connection
+    used_settings = {name: value for name, value in connection.settings.items() if f"{{{name}}}" in template}
+    return replace(connection, settings=used_settings)
+
+
 def _join_templates(action: ProviderAction) -> str:
-    """Return a text that contains a `{name}` field for every value that the action's fallback uses."""
+    """Concatenate an action's instruction and command templates, so that callers can search them for a `{name}`."""
     templates = [action.action.manual_instructions]
     for command in action.action.commands:
         templates += [command.template, command.instructions]
-        templates += [f"{{{name}}}" for name in command.values]
+        templates += [f"{{{name}}}" for name in command.values]  # values that the command uses indirectly
     return "".join(templates)
 
 
@@ -90,22 +94,26 @@ def format_fallbacks(use: str, parameters: Mapping[str, object], connections: Se
     if not actions:
         return [format_manual_instruction(use, parameters)]
     role, _, _ = use.partition(".")
-    connected = [connection for connection in connections if connection.role == role and connection.provider in actions]
-    if not connected:
-        connected = [PrintedConnection(action.name, role, slug) for slug, action in actions.items()]
+    targets = [connection for connection in connections if connection.role == role and connection.provider in actions]
+    if not targets:
+        targets = [PrintedConnection(label=action.name, role=role, provider=slug) for slug, action in actions.items()]
 
     labels_by_text: dict[str, list[str]] = {}
-    for connection in connected:
-        text = _format_fallback(actions[connection.provider], parameters, connection.settings)
-        labels_by_text.setdefault(text, []).append(connection.label)
-    has_settings = any(connection.settings for connection in connected)
-    if len(labels_by_text) == 1 and not has_settings:
+    for target in targets:
+        text = _format_fallback(actions[target.provider], parameters, target.settings)
+        labels_by_text.setdefault(text, []).append(target.label)
+    is_generic = not any(target.settings for target in targets)
+    if is_generic and len(labels_by_text) == 1:
         return list(labels_by_text)  # a single generic instruction needs no label
+    return _prefix_labels(labels_by_text)
 
+
+def _prefix_labels(labels_by_text: Mapping[str, Sequence[str]]) -> list[str]:
+    """Prefix each instruction with the labels of the connections to which it applies."""
     fallbacks = []
     for text, labels in labels_by_text.items():
         label = ", ".join(labels)
-        is_labelled = text.startswith(f"In {label}:")  # the generic sentence already names the provider
+        is_labelled = text.startswith(f"In {label}:")  # such as "In Netlify: Roll back."
         fallbacks.append(text if is_labelled else f"{label}: {text}")
     return fallbacks
 
@@ -121,20 +129,26 @@ def _format_fallback(
     known_values = {**(settings or {}), **parameters}
     for command in action.action.commands:
         values = _resolve_fields(command, known_values)
-        if not command.instructions or values is None:
-            continue
-        blank_names = []
-        if settings is None:  # unknown settings are printed as blanks to fill in
-            blank_names = [setting.name for setting in get_provider(action.provider).settings]
-        lines = [format_command(command, variant, blank_names) for variant in _expand_list(command, values)]
-        command_text = " and ".join(f"`{line}`" for line in lines)
-        return _fill_text(command.instructions, {**values, "command": command_text})
+        if command.instructions and values is not None:
+            return _format_command_instructions(command, values, action.provider, has_settings=settings is not None)
 
     if instructions := _fill_text(action.action.manual_instructions, known_values):
         return instructions
     details = ", ".join(f"{name}: {format_parameter(value)}" for name, value in parameters.items())
     suffix = f" ({details})" if details else ""
     return f"In {action.name}: {action.action.title}{suffix}."
+
+
+def _format_command_instructions(
+    command: CommandLine, values: dict[str, object], provider: str, *, has_settings: bool
+) -> str:
+    """Fill in a command's instructions, such as "Run {command}.". A list value gives one command line per element."""
+    blank_names = []
+    if not has_settings:  # print the connection's settings as blanks for the reader to fill in
+        blank_names = [setting.name for setting in get_provider(provider).settings]
+    lines = [format_command(command, line_values, blank_names) for line_values in _expand_list(command, values)]
+    command_text = " and ".join(f"`{line}`" for line in lines)
+    return _fill_text(command.instructions, {**values, "command": command_text})
 
 
 def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[str, object]]:
@@ -149,12 +163,12 @@ def _expand_list(command: CommandLine, values: dict[str, object]) -> list[dict[s
 
 
 def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[str, object] | None:
-    """Return the values to print in a command template, or None if the command does not apply to them.
+    """Return the values for a command template's fields, or None if the command does not apply to this step.
 
-    `known` has the connection's settings and the step's parameters. One that the template does not use directly is
-    split by its pattern in `command.values`: with `{owner}/{name}`, "acme/shop" supplies both of those fields.
+    `known` has the connection's settings and the step's parameters.
     """
     values = dict(known)
+    # The template may need a value in pieces: the pattern "{owner}/{name}" splits "acme/shop" into two fields.
     for name, pattern in command.values.items():
         is_in_template = f"{{{name}}}" in command.template
         if name in known and not is_in_template:
@@ -163,7 +177,7 @@ def _resolve_fields(command: CommandLine, known: Mapping[str, object]) -> dict[s
                 return None
             values |= fields
 
-    # A value with a <blank> is filled in by the reader, so it cannot be validated.
+    # Check the command's restrictions on values, except on placeholders such as "<version>" that the reader fills in.
     literals = {name: [value] for name, value in known.items() if isinstance(value, str) and not BLANK_RE.search(value)}
     return values if is_allowed(command, literals) else None
 
@@ -187,28 +201,31 @@ def _iter_words(argument: Argument, values: Mapping[str, object], blank_names: S
 
     An optional argument without a value is omitted, unless `blank_names` lists it to be printed as a `<blank>`.
     """
-    option = argument.names[:1]  # the option's first spelling; empty for a positional argument
-    if not argument.fields:  # a switch, or a literal such as `undo|rollback`
-        if option:
+    option = argument.names[:1]  # such as ("--namespace",); empty for a positional argument
+    if argument.fields:
+        for word in _iter_value_words(argument, values, blank_names):
             yield from option
-        elif not argument.is_optional:
-            first_alternative, _, _ = argument.pattern.partition("|")
-            yield first_alternative
-        return
+            yield word
+    elif option:  # a switch, which takes no value
+        yield from option
+    elif not argument.is_optional:  # a literal such as `undo|rollback`
+        first_spelling, _, _ = argument.pattern.partition("|")
+        yield first_spelling
 
+
+def _iter_value_words(argument: Argument, values: Mapping[str, object], blank_names: Sequence[str]) -> Iterator[str]:
+    """Yield the argument's filled-in pattern once for each time that the argument appears on the command line."""
     first_field = argument.fields[0]
     if first_field.endswith(".key"):  # `{inputs.key}={inputs.value}` is repeated for each entry of `inputs`
         mapping = values.get(first_field.removesuffix(".key"))
         if isinstance(mapping, Mapping):
-            for key_and_value in mapping.items():
-                entry_values = dict(zip(argument.fields, key_and_value, strict=True))
-                yield from option
-                yield _fill_word(argument.pattern, entry_values)
+            for key, value in mapping.items():
+                key_field, value_field = argument.fields
+                yield _fill_word(argument.pattern, {key_field: key, value_field: value})
         return
 
-    has_value_or_blank = any(values.get(name) or name in blank_names for name in argument.fields)
-    if has_value_or_blank or not argument.is_optional:
-        yield from option
+    has_value_or_placeholder = any(values.get(name) or name in blank_names for name in argument.fields)
+    if has_value_or_placeholder or not argument.is_optional:
         yield _fill_word(argument.pattern, values)
 
 
@@ -245,10 +262,11 @@ def load_connections(line: str) -> list[PrintedConnection]:
     try:
         entries = json.loads(line)[:MAX_LOADED_CONNECTIONS]
         connections = [PrintedConnection(**entry) for entry in entries]
-        texts = []
         for connection in connections:
             settings = connection.settings or {}
-            texts += [connection.label, connection.role, connection.provider, *settings.values()]
+            values = [connection.label, connection.role, connection.provider, *settings.values()]
+            if not all(isinstance(value, str) for value in values):
+                return []
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         return []
-    return connections if all(isinstance(text, str) for text in texts) else []
+    return connections

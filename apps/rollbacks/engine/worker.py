@@ -113,19 +113,13 @@ class Poller:
         connection_created.disconnect(self.connection_guard.verify)
 
     def _poll_loop(self) -> None:
+        """Poll for due runs until stopped. Errors are retried, but a key mismatch shuts the worker down."""
         while not self.stopping.is_set():
             self.polled_at = time.monotonic()
             try:
-                if not self.database_verified:
-                    known_keys.register_keys()  # raises if this process's keys differ from the installation's
-                if time.monotonic() >= self.next_heartbeat_at:
-                    write_heartbeat()
-                    self.next_heartbeat_at = time.monotonic() + HEARTBEAT_SECONDS
-                self._verify_database()
-                self._submit_due_runs()
-                self.self_test.submit_if_due()
+                self._poll_once()
             except DatabaseError as error:
-                self.database_verified = False
+                self.database_verified = False  # it may come back restored from a backup
                 log_database_error(logger, error, "Polling for due rollbacks")
             except known_keys.KeyMismatchError as mismatch:
                 logger.critical("%s Shutting down this worker.", mismatch)
@@ -136,19 +130,31 @@ class Poller:
             finally:
                 connections.close_all()
             elapsed_seconds = time.monotonic() - self.polled_at
-            self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - elapsed_seconds))
+            remaining_seconds = settings.ENGINE_POLL_SECONDS - elapsed_seconds
+            self.stopping.wait(max(0.05, remaining_seconds))  # pause briefly even after a slow poll
+
+    def _poll_once(self) -> None:
+        if not self.database_verified:  # at startup and after a database outage
+            known_keys.register_keys()  # raises if this process's secret keys differ from the installation's
+        if time.monotonic() >= self.next_heartbeat_at:
+            write_heartbeat()
+            self.next_heartbeat_at = time.monotonic() + HEARTBEAT_SECONDS
+        self._verify_database()
+        self._submit_due_runs()
+        self.self_test.submit_if_due()
 
     def _verify_database(self) -> None:
         """Halt all runs if the database was restored from a backup. Checked at startup and after each Postgres outage.
 
-        The check stays incomplete, and repeats on every poll, while the audit log's anchor files are unreadable.
-        Meanwhile, runs are advanced only by polling, and wake-up messages are ignored.
+        Until the check completes, it repeats on every poll and the worker ignores wake-up messages.
         """
         if not self.database_verified:
-            self.database_verified = restore_guard.halt_if_restored()
+            check_completed = restore_guard.halt_if_restored()  # False if the audit log's checkpoints are unreadable
+            self.database_verified = check_completed
 
     def _submit_due_runs(self) -> None:
-        if any(HAS_ACTIVE_RUNS.execute()):
+        has_active_runs = any(HAS_ACTIVE_RUNS.execute())
+        if has_active_runs:
             lease.release_dead_owners()
             for rollback_id in list_due_run_ids():
                 self._submit_run(rollback_id)

@@ -28,7 +28,7 @@ from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
 from apps.timeline.models import Event
-from rollback_portal.sdk.contract import AttemptContext, CheckResult, Observation, ObservedState
+from rollback_portal.sdk.contract import AttemptContext, CheckResult, ConnectionConfig, Observation, ObservedState
 
 T = TypeVar("T")
 READING_TIMEOUT_SECONDS = 5.0
@@ -76,7 +76,7 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
         repeats_attempt_message = any(attempt.message in step.message for attempt in attempts)
         if not repeats_attempt_message:
             findings.append(Finding(mark="unknown", text=format_with_versions(step.message, rollback)))
-    for reading in list_readings(step, rollback):
+    for reading in list_readings(step, rollback):  # the verification result at each location
         text = f"{reading['fact']} {reading['text']}".strip()
         findings.append(Finding(reading["state"], text))
     return findings
@@ -112,7 +112,7 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     planned_step = planned_steps[step.position]
     if step.kind == "check" and not is_provider_check(planned_step):
         return [_read_url_check(rollback, planned_step)]
-    if step.kind not in {"action", "check"}:
+    if step.kind not in {"action", "check"}:  # manual steps and approvals have no external state
         return []
     try:
         access = planned_step.get_read_access(rollback)
@@ -126,7 +126,13 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
         fetch = partial(run_provider_check, planned_step, access, step.baseline, last_change_at)
         to_reading = partial(_convert_check_result, rollback)
         return _fetch_with_timeout([(fetch, to_reading)], get_executor_name(planned_step.spec))
+    return _observe_action(rollback, step, planned_step, access)
 
+
+def _observe_action(
+    rollback: Rollback, step: Step, planned_step: PlannedStep, access: ConnectionConfig
+) -> list[Reading]:
+    """Ask the provider whether each of an action's calls has taken effect."""
     jobs = []
     for part in planned_step.parts:  # an action makes one provider call for each of its parts
         provider = planned_step.provider
@@ -172,7 +178,7 @@ def _fetch_with_timeout(
 
 
 def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> AttemptContext:
-    """Return the context for observing the effect of one part of a step, within the reading timeout."""
+    """Return the context for asking the provider whether one of a step's calls, named by `part`, took effect."""
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply" and attempt.part == part]
     # Observing makes no attempt, so the attempt ID is a dummy.
     context = build_attempt_context(
@@ -190,12 +196,12 @@ def _read_url_check(rollback: Rollback, planned_step: PlannedStep) -> Reading:
 def _build_reading(
     observed_at: datetime, state: ObservedState, summary: str, part: str, rollback: Rollback, *, is_live: bool = False
 ) -> Reading:
-    """Build a reading from a provider's observation. Its text names the part of the step that was observed."""
-    mark, meaning = OBSERVATION_LABELS[state]
+    """Format a provider's observation for display. `part` names the call observed, if the step makes several."""
+    status_icon, status_label = OBSERVATION_LABELS[state]
     text = format_with_versions(summary, rollback)
     if part and part not in text:
         text = f"{part}: {text}"
-    return Reading(observed_at, text, mark, meaning, is_live)
+    return Reading(observed_at, text, status_icon, status_label, is_live)
 
 
 def _build_unreadable_reading(text: str) -> Reading:
@@ -231,7 +237,7 @@ def _get_outcome(step: Step, *, is_adopted: bool) -> Finding | None:
     """
     if step.compensated:
         return Finding("none", "Undone")
-    if step.undo_until:
+    if step.undo_until:  # the deadline for verifying an undo that the provider accepted
         return Finding("unknown", "Undo requested, not verified")
     if step.state == StepState.SKIPPED:
         return Finding("none", "Skipped")

@@ -131,8 +131,8 @@ class Netlify(HostingProvider[Site]):
             serving={published_id: 100} if published_id else {},  # percent of traffic
             desired=published_id,
             resource=Site(is_building=any(deploy["state"] in BUILDING_STATES for deploy in production)),
-            is_held=bool(published.get("locked")),
-            is_complete=len(page) < PAGE_SIZE,
+            is_held=bool(published.get("locked")),  # a lock stops new builds from going live
+            is_complete=len(page) < PAGE_SIZE,  # a short page means that there are no older deploys
         )
 
     def review(self, access: ConnectionConfig, state: HostState[Site], goal: Goal) -> ResolvedParameters:
@@ -153,12 +153,7 @@ class Netlify(HostingProvider[Site]):
         return findings
 
     def switch(self, access: ConnectionConfig, state: HostState[Site], goal: Goal, changes: ChangeSender) -> None:
-        """Publish the deploy, then lock it if `goal.hold` is set, or else clear any lock.
-
-        A lock (`state.is_held`) stops new builds from being published. Locking also republishes the deploy, in case a
-        build finished between the two requests. Netlify does not document whether an existing lock moves to the newly
-        published deploy, so the lock is always set or cleared explicitly after publishing.
-        """
+        """Publish the deploy, then lock or unlock it according to `goal.hold`. A lock stops auto publishing."""
         deploy_id = quote_path_segment(goal.reference, "a deploy ID")
 
         def post(path: str, operation: str, done: str) -> None:
@@ -166,15 +161,19 @@ class Netlify(HostingProvider[Site]):
                 "POST", path, operation=operation, done=done, confirms=lambda body: dig(body, "id") == goal.reference
             )
 
-        is_published = state.desired == goal.reference
-        if not is_published:
+        was_published = state.desired == goal.reference
+        if not was_published:
             path = f"{_get_site_path(access)}/deploys/{deploy_id}/restore"
             post(path, f"publish {goal.label}", f"Netlify accepted {goal.label} for publishing.")
 
-        is_target_locked = is_published and state.is_held
-        if goal.hold and not is_target_locked:
+        # Netlify does not document whether a lock moves to a newly published deploy, so set or clear it explicitly.
+        was_locked = state.is_held
+        if goal.hold:
+            if was_published and was_locked:
+                return
+            # Locking also republishes the deploy, in case a build finished between the two requests.
             post(f"/api/v1/deploys/{deploy_id}/lock", f"lock {goal.label}", "Auto publishing was stopped.")
-        elif state.is_held and not goal.hold:
+        elif was_locked:
             post(f"/api/v1/deploys/{deploy_id}/unlock", f"unlock {goal.label}", "Auto publishing was started.")
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:

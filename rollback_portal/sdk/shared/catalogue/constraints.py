@@ -37,6 +37,7 @@ class ConstraintComparison:
 
     def __init__(self, old: Table, new: Table, context: SchemaContext) -> None:
         self.context = context
+        # A table's parts are its columns, constraints, indexes, triggers and so on.
         self.old_constraints = [part for part in old.parts.values() if part.kind in CONSTRAINT_KINDS]
         self.new_constraints = [part for part in new.parts.values() if part.kind in CONSTRAINT_KINDS]
         self.new_parts = new.parts
@@ -94,8 +95,8 @@ class ConstraintComparison:
         else:
             is_harmless = self._accepts_old_rows(constraint)
         if not is_harmless:
-            predicate = "is new or changed, and can reject writes that used to succeed"
-            return build_change(constraint, "constraint_added", Severity.MAY_BREAK, predicate)
+            description = "is new or changed, and can reject writes that used to succeed"
+            return build_change(constraint, "constraint_added", Severity.MAY_BREAK, description)
         return find_blocked_deletes(constraint, self.context) or build_addition(constraint)
 
     def _accepts_omitted_columns(self, check: CatalogueObject) -> bool:
