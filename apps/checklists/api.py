@@ -129,6 +129,7 @@ def create_completion(request: Request, id: str, body: NewChecklistCompletion) -
     rest_api.require_scope(request, rest_api.WRITE)
     item = rest_api.get_or_404(Item, request, pk=id)
     completion = lifecycle.set_item_result(item, by=rest_api.require_person(request), **body.model_dump())
+    # Reload the item, so that the response has its new state.
     item = Item.objects.prefetch_related("completions__person").get(pk=completion.item_id)
     completion_fields = dict(ChecklistCompletion.model_validate(completion))
     return Status(201, ChecklistCompletionResponse(**completion_fields, item=ChecklistItemResponse.from_model(item)))

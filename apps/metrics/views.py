@@ -57,7 +57,7 @@ def metric_list(request: Request) -> HttpResponse:
 
 @require_GET
 def metric_detail(request: Request, name: str) -> HttpResponse:
-    """List the incidents and rollbacks behind one metric, latest first."""
+    """List the cases (incidents or rollbacks) from which one metric is computed, latest first."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     metric = METRICS_BY_NAME.get(name)
     if metric is None:
@@ -66,10 +66,10 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
     selection = form.get_selection()
     target = metric_targets.get_effective_targets(request.organisation, selection.playbook)[name]
     only_missed = bool(request.GET.get("missing"))  # `?missing=1` lists only the cases that miss the target
-    missed_target = target.value if only_missed else None  # None selects every case
+    threshold = target.value if only_missed else None
     page = paginate_history(
         request,
-        select_cases(selection, metric, missed_target),
+        select_cases(selection, metric, threshold),
         order=export.get_case_ordering(metric),
         default_limit=50,
     )

@@ -52,6 +52,7 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
     """Yield the files of the evidence bundle, which `README_TEMPLATE` describes."""
     organisation = incident.organisation
     readme = README_TEMPLATE.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
+    # `seq` is the event's position in the audit log's hash chain.
     events = Event.objects.filter(organisation=organisation).for_incident(incident.pk).filter(seq__isnull=False)
     updates = incident.updates.select_related("author", "incident").order_by("created_at")
     yield BundleFile("README.txt", [readme.encode()])

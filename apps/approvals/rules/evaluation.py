@@ -76,7 +76,7 @@ class SubjectPolicy:
         return RuleCandidate(
             name=self.name,
             required_approvers=self.required_approvers,
-            # Procedure-specific rules override general ones. A floor is only a minimum, so it must not.
+            # Procedure-specific rules override general ones, which a policy that is only a minimum (`floor`) must not.
             is_procedure_specific=not self.floor,
             is_subject_policy=True,
             fallback=self.fallback,
@@ -212,7 +212,8 @@ def evaluate_automatic_action(
 ) -> PolicyDecision:
     """Return who must approve an automatic action in the environment. At least one approver is always required."""
     policy_decision = evaluate_situation(environment.organisation_id, situation, subject_policy)
-    if not policy_decision.needs_no_approval:
+    requires_approval = not policy_decision.needs_no_approval
+    if requires_approval:
         return policy_decision
 
     # No rule requires approval, so evaluate again with a floor: a minimum that only stricter rules override.
@@ -246,6 +247,11 @@ def evaluate_situations(
     return decisions
 
 
+def _has_primary_approvers(selection: RuleSelection | None) -> bool:
+    """Return True if the winning rule requires approval in its own right, not only as an addition to other rules."""
+    return selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
+
+
 def _select_with_minimums(
     rules: Sequence[Rule],
     roles: Sequence[Role],
@@ -253,7 +259,7 @@ def _select_with_minimums(
     subject_policy: SubjectPolicy | None,
     get_approver_roles: Callable[[str, str], list[str]],
 ) -> RuleSelection | None:
-    """Select the deciding rule, falling back to built-in minimum approvals for production if it requires too little.
+    """Select the rule that decides who must approve. If it is too lax for production, add a minimum and select again.
 
     `subject_policy` is the policy declared by what is being approved, such as a playbook. It competes with the rules.
     """
@@ -264,12 +270,8 @@ def _select_with_minimums(
     if selection and selection.winner.is_single_operator:
         return selection  # a team of one is exempt from the minimums
 
-    # A restore or destructive action (one with an elevated permission) needs approvers from a primary rule.
-    # Additive rules do not count, because they only supplement a primary rule's approvers.
-    has_primary_approvers = (
-        selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
-    )
-    if situation.elevated_permission and not has_primary_approvers:
+    # A restore or destructive action needs at least one approver with the special permission for it.
+    if situation.elevated_permission and not _has_primary_approvers(selection):
         primary_roles = _exclude_additive_roles(roles, rules)
         elevated_minimum = _build_elevated_minimum(primary_roles, situation.elevated_permission)
         selection = select_rule([*candidates, elevated_minimum])
@@ -279,8 +281,9 @@ def _select_with_minimums(
     is_waived = any(candidate.waives_approval for candidate in candidates)
     needs_second_person = situation.changes_production and not is_waived
     if needs_second_person and not has_approvers:
-        scope = situation.scopes[0]
-        minimum = _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))
+        first_scope = situation.scopes[0]
+        approver_roles = get_approver_roles(first_scope.service, first_scope.environment)
+        minimum = _build_second_person_minimum(approver_roles)
         selection = select_rule([*candidates, minimum])
     return selection
 
@@ -326,7 +329,7 @@ def _build_second_person_minimum(role_slugs: list[str]) -> RuleCandidate:
     return RuleCandidate(
         SECOND_PERSON_POLICY_NAME,
         {"any_of": role_slugs or ["cto"], "needed": 1},
-        is_subject_policy=True,
+        is_subject_policy=True,  # it is not one of the organisation's rules
         due_minutes=DEFAULT_DUE_MINUTES,
     )
 
@@ -337,14 +340,14 @@ def build_policy_decision(
     selection: RuleSelection | None,
     names_by_role: Mapping[str, str],
 ) -> PolicyDecision:
-    """Build the policy decision from a rule selection. No I/O.
+    """Return the approvers, deadlines and escalation that the selected rule requires. No I/O.
 
-    Deadlines that the winning rule leaves unset come from the subject's policy. The escalation policy is that of the
-    strictest rule that has one, because notifying more people weakens nothing.
+    Deadlines that it leaves unset come from `subject_policy`, the policy of what is being approved, such as a playbook.
     """
     winner = selection.winner if selection else RuleCandidate(name="No rule", required_approvers={})
     defaults = subject_policy or SubjectPolicy(name="", required_approvers={})
     considered = selection.considered if selection else ()  # the matching rules, with the winner first
+    # Use the first escalation policy even if its rule lost, because notifying more people weakens nothing.
     escalation_policies = [candidate.escalation_policy for candidate in considered if candidate.escalation_policy]
     return PolicyDecision(
         required_approvers=_normalise_requirement(selection.required_approvers if selection else {}),
@@ -363,12 +366,12 @@ def build_policy_decision(
 
 
 def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> str:
-    """Return the permission needed to vote. Restores and destructive actions in production need an elevated one.
+    """Return the permission needed to vote on an approval request.
 
-    Otherwise it is APPROVE, unless the policy of what is being approved, such as a playbook, won over the
-    organisation's rules (`decided_by_subject`).
+    `decided_by_subject` means that the request's own policy, such as a playbook's, applies instead of an organisation
+    rule. Only then may the request name the permission.
     """
-    if situation.elevated_permission:
+    if situation.elevated_permission:  # set for a restore or destructive action in production
         return situation.elevated_permission
     return situation.required_permission if decided_by_subject else APPROVE
 

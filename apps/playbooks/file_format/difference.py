@@ -62,12 +62,12 @@ def diff_lines(old_text: str, new_text: str) -> Iterator[DiffLine]:
     old = old_text.splitlines()
     new = new_text.splitlines()
     matcher = SequenceMatcher(None, old, new, autojunk=False)
-    for index, group in enumerate(matcher.get_grouped_opcodes(CONTEXT_LINES)):
-        _, first_old_index, _, first_new_index, _ = group[0]
-        follows_omitted_lines = index > 0 or first_old_index > 0 or first_new_index > 0
-        if follows_omitted_lines:
+    for index, hunk in enumerate(matcher.get_grouped_opcodes(CONTEXT_LINES)):
+        _tag, old_start, _old_end, new_start, _new_end = hunk[0]
+        starts_at_top = index == 0 and old_start == 0 and new_start == 0
+        if not starts_at_top:
             yield DiffLine("…", old_number=None, new_number=None, text="")
-        for tag, old_from, old_to, new_from, new_to in group:
+        for tag, old_from, old_to, new_from, new_to in hunk:
             if tag == "equal":
                 for offset, text in enumerate(old[old_from:old_to], start=1):
                     yield DiffLine(" ", old_number=old_from + offset, new_number=new_from + offset, text=text)

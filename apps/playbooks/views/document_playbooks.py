@@ -101,7 +101,7 @@ class StepRow:
 def list_draft_rows(document: Document, outline: Outline | None) -> list[DraftRow]:
     """Return the drafts imported from the document, in document order, each with its number of unanswered questions."""
     questions = outline.questions if outline else ()
-    open_counts: Counter[int | None] = Counter()
+    open_counts: Counter[int | None] = Counter()  # by draft key; one question can apply to several drafts
     for question in questions:
         if question.answer is None:
             open_counts.update(question.draft_keys)
@@ -129,42 +129,46 @@ def build_playbooks_context(
     context: dict[str, object] = {"selected": selected, "discarded_drafts": outline.discarded_drafts}
     if selected is None:
         return context
-    if selected.draft is None:  # the saved revision no longer matches the document, so show its own steps
+    if selected.draft is None:  # the document no longer yields this playbook, so show the steps as they were saved
         return context | {"stored_steps": presenters.build_step_rows(selected.definition)}
     connections = list_connections(document.organisation_id)
     step_rows = list(_iter_step_rows(selected, outline, connections))
     automatable_row = next((row for row in step_rows if row.step is selected.automatable_step), None)
-    other_keys = [str(row.key) for row in rows if row is not selected and row.draft]
+    other_draft_keys = [str(draft_row.key) for draft_row in rows if draft_row is not selected and draft_row.draft]
     return context | {
         "step_rows": step_rows,
         "automatable_row": automatable_row,
-        "other_keys": " ".join(other_keys),  # the drafts that "Keep only this playbook" discards
+        "other_keys": " ".join(other_draft_keys),  # the drafts that "Keep only this playbook" discards
         "console_offers": REQUESTABLE_OFFERS.values(),  # actions that the author can pick to replace a step
     }
 
 
-def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -> Iterator[StepRow]:
-    """Yield a row for each step of an imported draft, with its offers: the actions that can automate it.
+def _suggest_rollback_action(step: DraftStep, connections: Connections) -> OfferRow | None:
+    """Suggest the rollback action for a step that describes a rollback in prose. Return None for any other step."""
+    is_automated = bool(step.accepted_offer)
+    if is_automated or step.script.matches:  # a recognised shell command is not prose
+        return None
+    if not _reads_as_release_rollback(step):
+        return None
+    return _build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections)
 
-    One step of the source document can become several playbook steps, which are the row's `parts`.
+
+def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -> Iterator[StepRow]:
+    """Yield a display row for each step of an imported draft.
+
+    A row's `parts` are the playbook steps that it expands to. Its offers are the actions that can automate it.
     """
     assert row.draft is not None
     other_drafts = [draft for draft in outline.drafts if draft is not row.draft]
     lines_in_other_drafts = {step.line for draft in other_drafts for step in draft.steps}
-    has_rollback_offer = row.is_rollback_automated or row.automatable_step is not None
+    can_automate_rollback = row.is_rollback_automated or row.automatable_step is not None
     position = 1
     for step in row.draft.steps:
         playbook_steps = step.build_fields(BlankConverter())  # turns blanks such as <commit> into placeholders
         parts = [_build_part_row(number, fields) for number, fields in enumerate(playbook_steps, start=position)]
         accepted = step.accepted_offer
         pending_offers = () if accepted else step.offers
-
-        # If no command in the draft rolls back, offer the rollback action for a step that describes one in prose.
-        prose_rollback_offer = None
-        is_prose = not accepted and not step.script.matches  # no shell command was recognised
-        if not has_rollback_offer and is_prose and _reads_as_release_rollback(step):
-            prose_rollback_offer = _build_offer_row(REQUESTABLE_OFFERS[ROLLBACK_USE], connections)
-
+        rollback_suggestion = None if can_automate_rollback else _suggest_rollback_action(step, connections)
         yield StepRow(
             step=step,
             position=position,
@@ -172,7 +176,7 @@ def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -
             is_shared=step.line in lines_in_other_drafts,
             accepted=_build_offer_row(accepted, connections) if accepted else None,
             offers=[_build_offer_row(offer, connections) for offer in pending_offers],
-            console_offer=prose_rollback_offer,
+            console_offer=rollback_suggestion,
         )
         position += len(parts)
 
@@ -201,12 +205,12 @@ def _reads_as_release_rollback(step: DraftStep) -> bool:
 
 
 def _build_offer_row(offer: Offer, connections: Connections) -> OfferRow:
-    """Pair an offer (an action that can automate a manual step) with the provider that must be connected first."""
-    role, _, _ = offer.key.partition(".")  # for example, "hosting.rollback"
+    """Return the row for an offer (an action that can automate a manual step), naming any provider still to connect."""
+    role, _, _ = offer.key.partition(".")  # the connection role: "hosting" in "hosting.rollback"
     providers = {action.provider for action in get_installed_catalogue().get_actions(offer.key)}
     if role == "hosting" and offer.provider:  # the step's shell command is for one host, so only that host counts
         providers = {offer.provider}
     is_connected = any((role, provider) in connections for provider in providers)
-    if is_connected or not providers:
+    if is_connected or not providers:  # there is nothing to connect
         return OfferRow(offer, missing_connection="")
     return OfferRow(offer, missing_connection=offer.provider_name or "a suitable provider")

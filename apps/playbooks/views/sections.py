@@ -52,19 +52,20 @@ def _save_section(
     request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, operation: str, autosave_key: str
 ) -> HttpResponse:
     """Save a valid form to the draft, then continue to the dry run or publication that `operation` requests."""
-    if operation == Operation.DRY_RUN:
+    if operation == Operation.DRY_RUN:  # a dry run saves first, but only if the form changes the playbook
         saved_content = drafts.get_editor_content(playbook).text
         new_content = _apply_form_input(playbook, section, form)
-        if drafts.has_same_definition(saved_content, new_content):  # nothing to save
+        if drafts.has_same_definition(saved_content, new_content):
             unsaved.discard(playbook, autosave_key, by=request.person)
             return redirect_to_dry_run(request, playbook.slug)
+
     try:
         draft = drafts.save_section(
             playbook,
             section,
             by=request.person,
             values=form.to_playbook_fields(),
-            expected_digest=form.cleaned_data["digest"],
+            expected_digest=form.cleaned_data["digest"],  # detects a concurrent edit
         )
     except ApplicationError as error:
         return _render_save_error(request, playbook, section, form, error)
@@ -107,13 +108,14 @@ def _apply_form_input(playbook: Playbook, section: EditorSection, form: SectionF
 def _render_save_error(
     request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, error: ApplicationError
 ) -> HttpResponse:
-    """Re-render the form with each problem at its field. After a conflict, resubmitting overwrites the other change."""
+    """Re-render the form with each problem at its field, or with a page-level error if there are none."""
     if error.status in (403, 404):
         raise error
     if error.code == "changed_meanwhile":
+        # Someone else edited the section. Give the form the current digest, so that resubmitting overwrites their edit.
         content = drafts.get_editor_content(playbook).text
         form.initial = {"digest": sections.compute_digest(section, content)}
-        form.rebase()  # copies the current digest into the bound data
+        form.rebase()  # copies the digest into the bound data
     problems = error.extra.get("problems", ())
     form.add_problems(tuple(Problem(**problem) for problem in problems))
     page_error = None if problems else error

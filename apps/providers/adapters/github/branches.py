@@ -31,23 +31,25 @@ def _create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: st
 
 
 def _create_restore_branch(access: ConnectionConfig, attempt: AttemptContext, restore: RestoreBranch) -> Outcome:
-    """Commit the earlier tree on top of the production branch, then create a branch at that commit.
+    """Create a branch off the production branch, with one new commit that restores the files of an earlier commit.
 
-    An unreferenced commit has no effect, so both requests can safely be retried.
+    A commit on no branch has no effect, so both requests can safely be retried.
     """
-    branch, commit = restore.name, restore.commit
-    tree = read_prerequisite(partial(refs.get_tree_sha, access, commit))
+    contents_label = f"the contents of {restore.commit[:7]}"
+    tree = read_prerequisite(partial(refs.get_tree_sha, access, restore.commit))
     body = {"message": restore.commit_message, "tree": tree, "parents": [restore.base_sha]}
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/git/commits", body=body)
     if not response.ok:
-        return outcomes.classify_failure(access, response, f"create a commit with the contents of {commit[:7]}")
+        return outcomes.classify_failure(access, response, f"create a commit with {contents_label}")
     new_commit = response.json()
-    sha = dig(new_commit, "sha")
-    if not isinstance(sha, str) or dig(new_commit, "tree", "sha") != tree:
+    new_sha = dig(new_commit, "sha")
+    if not isinstance(new_sha, str) or dig(new_commit, "tree", "sha") != tree:
         return outcomes.unconfirmed(response, "the commit")
+
+    # If creating the branch fails, the outcome reports this message as the partial change.
     return continue_after_change(
-        f"Commit {sha[:7]} was created but is not on any branch.",
-        lambda: _create_branch(access, attempt, branch, sha, f"{restore.base} with the contents of {commit[:7]}"),
+        f"Commit {new_sha[:7]} was created but is not on any branch.",
+        lambda: _create_branch(access, attempt, restore.name, new_sha, f"{restore.base} with {contents_label}"),
     )
 
 

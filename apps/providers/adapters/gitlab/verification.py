@@ -56,7 +56,7 @@ def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) 
     if not statuses:
         return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
 
-    readings = []
+    readings = []  # pairs of "done" (passed) or "failed", and a description
     for status in statuses:
         name = sanitise_text(dig(status, "name"))
         readings.append((_get_reading_state(status), f"{name}: {dig(status, 'status')}"))

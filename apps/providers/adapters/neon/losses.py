@@ -19,6 +19,7 @@ def build_destructive_preview(access: ConnectionConfig, call: ActionCall) -> Des
     branch = client.get_target_branch(access, branches)
     if call.action == "restore_snapshot":
         matches = snapshots.find_matches(client.list_snapshots(access), call.parameters["snapshot"])
+        # The time is unknown if the snapshot is missing or its name is ambiguous.
         lost_from = snapshots.get_taken_at(matches[0]) if len(matches) == 1 else None
     else:
         lost_from = _get_loss_start(call, branch, branches)
@@ -51,6 +52,7 @@ def _get_loss_start(call: ActionCall, branch: Record, branches: list[Record]) ->
 
 
 def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None, now: datetime) -> str:
+    """Describe what a restore loses: the writes since a time or a log position (LSN), or those the source lacks."""
     subject = f"All data written to any database on branch {branch['name']}"
     if lost_from:
         duration_text = format_duration((now - lost_from).total_seconds())
@@ -61,5 +63,6 @@ def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None,
     if limits.has_restore_point(call.parameters):
         point = limits.parse_restore_point(call.parameters)
         return f"{subject} after LSN {point.lsn}. Neon does not report the corresponding time."
+    # The source is a branch that an earlier restore preserved, or a snapshot.
     source_name = call.parameters.get("preserved") or call.parameters["snapshot"]
     return f"{subject} that is not in {source_name}."

@@ -106,11 +106,12 @@ def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
 
 
 def inverse_of(call: ActionCall, baseline: Observation) -> ActionCall | None:
-    """Return the call that undoes `call`, or None if every flag was already in the target state in `baseline`."""
-    opposite_state = not _get_target_state(call)
-    previous_states = baseline.identity
+    """Return the call that undoes `call`, or None if it changed no flag. `baseline` was observed before the call."""
+    turns_on = _get_target_state(call)
+    opposite_state = not turns_on
+    previous_states = baseline.identity  # whether each flag was on, by key
     changed_keys = [key for key in _get_flag_keys(call) if previous_states.get(key) is opposite_state]
-    inverse_action = FLAGS_OFF.name if _get_target_state(call) else FLAGS_ON.name
+    inverse_action = FLAGS_OFF.name if turns_on else FLAGS_ON.name
     return ActionCall(inverse_action, {"flags": changed_keys}) if changed_keys else None
 
 

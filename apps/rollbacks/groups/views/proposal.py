@@ -39,18 +39,19 @@ def new_group(request: Request) -> HttpResponse:
     """
     incident = get_incident_or_404(request)
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
+    # Each row holds one environment's form values, keyed by environment ID.
     rows = parse_rows(request.POST) if request.method == "POST" else _get_initial_rows(request, incident)
     add_form = AddEnvironmentForm(request.person, request.POST or None)
-    edit_action = clean_or_raise(EditActionForm(request.POST))  # its values are all empty on a real submission
-    is_edit = add_form.errors or any(edit_action.values())
+    edit_action = clean_or_raise(EditActionForm(request.POST))  # which editing button was pressed, if any
+    is_still_editing = add_form.errors or any(edit_action.values())
+    is_submitted = request.method == "POST" and not is_still_editing
 
     added_environment = add_form.cleaned_data["add"] if add_form.is_valid() else None
     if added_environment:
         existing_values = rows.get(added_environment.pk, {})
-        rows[added_environment.pk] = {**existing_values, **SELECTED}
+        rows[added_environment.pk] = {**existing_values, **SELECTED}  # tick its checkbox
         add_form = AddEnvironmentForm(request.person)  # clear the picker
 
-    is_submitted = request.method == "POST" and not is_edit
     form = GroupProposalForm(incident, request.person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
     if is_submitted and form.is_valid():
         try:
@@ -70,12 +71,12 @@ def new_group(request: Request) -> HttpResponse:
 
 
 def _get_initial_rows(request: Request, incident: Incident) -> Rows:
-    """List the affected environments, and select those that still need a rollback or that the URL names."""
+    """Return the initial form values by environment ID. Unmitigated environments and those in the URL are ticked."""
     if "again" in request.GET:  # the ID of an earlier group to propose again
         return _get_remaining_rows(request, incident)
     rows: Rows = {}
     for status in list_statuses(incident):
-        rows[status.environment.pk] = {} if status.is_mitigated else SELECTED
+        rows[status.environment.pk] = {} if status.is_mitigated else SELECTED  # an empty row is listed, but unticked
     for environment_id in parse_ids(request.GET.getlist("environment")):
         rows[environment_id] = SELECTED
     return rows
