@@ -66,20 +66,16 @@ def read_deployment_status(row: Row) -> DeploymentStatus:
     A deployment that never went live is skipped, because it would otherwise count as the live release or as a rollback
     target. Raises ParseError.
     """
-    good_cell = row.get_cell("good")
+    good_cell = row.get_cell("good")  # holds yes or no, or a status word as the status columns do
     status_cells = [cell for cell in row.sources.get("status", ()) if not is_null(cell)]
     all_cells = status_cells if is_null(good_cell) else [good_cell, *status_cells]
     # An explicit verdict overrides the status columns: True is good, False is bad, and None is not stated.
     explicit_verdict = False if read_flag(row, "rolled_back") else _parse_good(good_cell)
 
-    unreleased = [cell for cell in all_cells if _get_status(cell) in UNRELEASED_STATUSES]
-    unreleased += [row.get_cell(name) for name in ("cancelled", "draft") if read_flag(row, name)]
-    if unreleased:
+    if unreleased := _list_unreleased_cells(row, all_cells):
         return DeploymentStatus(skip_reason=f"Not released: {unreleased[0].description}.")
 
-    failed = [cell for cell in status_cells if _get_status(cell) in FAILED_STATUSES]
-    if read_flag(row, "failed"):
-        failed.append(row.get_cell("failed"))
+    failed = _list_failed_cells(row, status_cells)
     # "Failed" is read as never having gone live, unless the row also says that it was bad or rolled back.
     is_stated_bad = explicit_verdict is False
     if failed and not is_stated_bad:
@@ -93,6 +89,21 @@ def read_deployment_status(row: Row) -> DeploymentStatus:
     if verdict is None:
         verdict = _infer_good(status_cells, has_unknown_status=bool(unknown))
     return DeploymentStatus(verdict, warnings=warnings)
+
+
+def _list_unreleased_cells(row: Row, status_cells: list[Cell]) -> list[Cell]:
+    """Return the status cells and yes/no cells that say that the deployment was never released."""
+    unreleased = [cell for cell in status_cells if _get_status(cell) in UNRELEASED_STATUSES]
+    unreleased += [row.get_cell(name) for name in ("cancelled", "draft") if read_flag(row, name)]
+    return unreleased
+
+
+def _list_failed_cells(row: Row, status_cells: list[Cell]) -> list[Cell]:
+    """Return the status cells and yes/no cells that say that the deployment failed."""
+    failed = [cell for cell in status_cells if _get_status(cell) in FAILED_STATUSES]
+    if read_flag(row, "failed"):
+        failed.append(row.get_cell("failed"))
+    return failed
 
 
 def _is_recognised(cell: Cell) -> bool:

@@ -78,6 +78,7 @@ def find_verification_baseline(environment: Environment, role: str, check_name: 
 
     `role` identifies the connection that measured it. Return None if there are too few error-free samples.
     """
+    # An observation is one attempt to verify a release. Use the first that started since the release went live.
     observations = ReleaseObservation.objects.filter(
         live_period__environment=environment, live_period__deployment=environment.live_id, live_period__ended_at=None
     )
@@ -117,16 +118,15 @@ def compute_threshold(
     tolerated_errors = MIN_FAILURES - 0.5
     if unit == EVENTS_UNIT:  # an error count
         return max(threshold, tolerated_errors)
-    if unit != PERCENT_UNIT:  # not an error metric, such as latency
-        return threshold if baseline else None
-
-    # An error rate. Converting the tolerated errors to a percentage needs the number of requests.
-    if not sample_count:
-        return threshold if baseline else error_limit_percent  # the environment's absolute limit
-    if not baseline:  # any relative increase over 0% is still 0%
-        threshold = MIN_ERROR_INCREASE_PERCENT
-    tolerated_percent = 100 * tolerated_errors / sample_count
-    return max(threshold, tolerated_percent)
+    if unit == PERCENT_UNIT and sample_count:  # an error rate, over `sample_count` requests
+        if not baseline:  # any relative increase over 0% is still 0%
+            threshold = MIN_ERROR_INCREASE_PERCENT
+        tolerated_percent = 100 * tolerated_errors / sample_count
+        return max(threshold, tolerated_percent)
+    if baseline:
+        return threshold
+    # With a zero baseline, only an error rate has a fallback: the environment's absolute limit.
+    return error_limit_percent if unit == PERCENT_UNIT else None
 
 
 def _compute_baseline(history: MetricHistory, environment: Environment) -> Baseline | None:

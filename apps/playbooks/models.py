@@ -115,9 +115,10 @@ class Revision(OrganisationRow):
 
     @property
     def open_import_question_count(self) -> int:
-        """The number of unanswered import questions about this draft. A question that names no drafts is about all."""
+        """The number of unanswered questions that the import of this draft's source document raised about it."""
         questions = self.document.import_report.get("questions", ()) if self.document else ()
         unanswered = [question for question in questions if question["answer"] is None]
+        # A document can yield several playbooks. "drafts" lists the slugs that a question concerns; empty means all.
         return sum(1 for question in unanswered if not question["drafts"] or self.playbook.slug in question["drafts"])
 
 
@@ -150,7 +151,7 @@ class GitSource(OrganisationRow):
 
     @property
     def url(self) -> str | None:
-        """The web URL of the pushed file, or of its repository if no commit has that text. Always http or https."""
+        """The file's web URL, or the repository's if the pushed text is uncommitted. None unless http or https."""
         parts = urlsplit(self.repository)
         if parts.scheme not in {"http", "https"}:
             return None
@@ -158,9 +159,12 @@ class GitSource(OrganisationRow):
             return self.repository
         if "/_git/" in parts.path:  # Azure Repos
             return f"{self.repository}?path=/{quote(self.path)}&version=GC{self.commit}"
-        view = "src" if parts.netloc == "bitbucket.org" else "blob"
         if "gitlab" in parts.netloc:
             view = "-/blob"
+        elif parts.netloc == "bitbucket.org":
+            view = "src"
+        else:
+            view = "blob"
         return f"{self.repository}/{view}/{self.commit}/{quote(self.path)}"
 
 

@@ -92,7 +92,8 @@ class CheckContext:
         target = environment.live if self.keeps_release else self.target
         if self.revision is None or target is None:
             return None
-        # Planning a step that uses the target would download it, so leave those out if it is not on the server.
+        # A readiness check must not download the target release to the server, as planning the steps that use it would.
+        # `plans_target=False` skips those steps.
         return preview_plan(
             self.incident, self.revision, target, requester=self.requester, plans_target=not self.needs_download
         )
@@ -120,6 +121,7 @@ def build_context(environment: Environment, *, is_requested: bool = False) -> Ch
         prefetch_related_objects([environment], "connections__connection")
         image_checks.check_default_target(environment, host_report, refresh=is_requested)
 
+    # Selecting the playbook and the target needs the context, so both are filled in afterwards.
     context = CheckContext(
         environment,
         target=None,
@@ -130,7 +132,7 @@ def build_context(environment: Environment, *, is_requested: bool = False) -> Ch
     )
     if revision := _select_revision(context.incident):
         context = replace(context, revision=revision, definition=get_definition(revision))
-    if context.keeps_release:  # the playbook needs no target
+    if context.keeps_release:  # the playbook leaves the live release in place, so it needs no target
         return context
     return replace(context, target=_select_target(context))
 

@@ -81,7 +81,10 @@ class StartedCheck:
 
 
 def get_due_rows() -> QuerySet[EnvironmentReadiness]:
-    """Return the rows that are due, unleased and unthrottled. A check waits briefly for an active run to end."""
+    """Return the readiness rows that are due, not leased and not throttled.
+
+    An environment with an active rollback is left out until its check is overdue by MAX_WAIT_FOR_RUN.
+    """
     has_active_run = Exists(Rollback.objects.active().filter(environment=OuterRef("environment")))
     return EnvironmentReadiness.objects.filter(
         Q(lease_expires_at=None) | Q(lease_expires_at__lte=Now()),
@@ -145,8 +148,6 @@ class Dispatcher:
         """Return the most pressing due check of each hosting account (an organisation and provider). One query."""
         if len(self.running) >= MAX_CONCURRENT_CHECKS:
             return []
-        # Checks with the same exclusion key share a runner or hosting connection, and must not run at the same time.
-        busy_keys = [run.check.exclusion_key for run in self.running]
         rows = get_due_rows().annotate(
             provider=_build_provider_expression(),
             exclusion_key=_build_exclusion_key_expression(),
@@ -156,12 +157,15 @@ class Dispatcher:
                 default=Priority.BULK.value,  # requested after a change that affects many environments
             ),
         )
+
+        # Checks with the same exclusion key share a runner or hosting connection, and must not run at the same time.
+        busy_keys = [run.check.exclusion_key for run in self.running]
         rows = rows.exclude(exclusion_key__in=busy_keys)
         if time.monotonic() < self.next_routine_at:  # routine checks are spaced out
             rows = rows.exclude(priority=Priority.ROUTINE.value)
 
         rows = rows.order_by("organisation_id", "provider", "priority", "due_at")
-        first_rows = rows.distinct("organisation_id", "provider").defer("results")
+        first_per_account = rows.distinct("organisation_id", "provider").defer("results")
         return [
             DueCheck(
                 environment_id=row.environment_id,
@@ -169,7 +173,7 @@ class Dispatcher:
                 exclusion_key=row.exclusion_key,
                 priority=Priority(row.priority),
             )
-            for row in sorted(first_rows, key=lambda row: row.due_at)
+            for row in sorted(first_per_account, key=lambda row: row.due_at)
         ]
 
     def _has_capacity(self, check: DueCheck) -> bool:
@@ -238,14 +242,15 @@ def _claim(check: DueCheck) -> datetime | None:
 def _advance_throttle(throttled_until: datetime | None, provider: str, now: datetime) -> datetime:
     """Return the earliest time of an environment's next check, given that one starts now.
 
-    Each check moves `throttled_until` forward by its cost in time. While the result is still in the past, further
-    checks may start at once. An idle environment can save up at most `THROTTLE_WINDOW` for such a burst.
+    This is a token bucket stored as one timestamp. Each check moves it forward by the check's cost, and checks may
+    start while it is in the past. The bucket holds at most `THROTTLE_WINDOW` of cost.
     """
     polling_time = POLLS_PER_CHECK * get_min_interval(provider)
     cost = min(max(polling_time, MIN_CHECK_COST), MAX_CHECK_COST)
-    earliest_base = now - THROTTLE_WINDOW + cost  # from here, exactly one window's worth of checks can start now
-    base = earliest_base if throttled_until is None else max(throttled_until, earliest_base)
-    return base + cost
+    full_bucket_time = now - THROTTLE_WINDOW + cost  # from here, exactly one window's worth of checks can start now
+    if throttled_until is None:
+        return full_bucket_time + cost
+    return max(throttled_until, full_bucket_time) + cost
 
 
 def _run(check: DueCheck, lease_expires_at: datetime) -> None:

@@ -130,11 +130,12 @@ def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Ca
     Timing is the only way to match `v1.4.0` to an image that is just tagged `latest`. Returns None if CI has already
     registered the newest deployment, or if its details contradict the claim.
     """
-    dated = [candidate for candidate in candidates if candidate.hosted and candidate.deployed_at]
-    latest = max(dated, key=lambda candidate: candidate.deployed_at or claimed_at, default=None)
+    listed_by_provider = [candidate for candidate in candidates if candidate.hosted and candidate.deployed_at]
+    # `or claimed_at` only narrows the type.
+    latest = max(listed_by_provider, key=lambda candidate: candidate.deployed_at or claimed_at, default=None)
     if latest is None or latest.is_registered:
         return None
-    if latest.is_marked:  # rolled back or known bad; timing is too weak a reason to apply that to the claim
+    if latest.is_marked:  # rolled back or known bad, which CI's release must not inherit on timing alone
         return None
     if _has_provider_reference(claim, candidates):  # the claim names a specific deployment, so do not guess
         return None
@@ -151,11 +152,12 @@ def match_rebuild(
     Rerunning a pipeline for the same commit sends an identical registration, so it appears to match `earlier`. If the
     rebuilt image has no version or commit label, only timing can match the registration to it.
     """
-    # A rebuild is plausible only if `earlier` was already registered, is not recent, and is not identified exactly.
-    if not earlier.is_registered or earlier.get_gap(claimed_at) <= MAX_REGISTRATION_GAP:
-        return None
+    if not earlier.is_registered:
+        return None  # this is CI's first report of `earlier`
+    if earlier.get_gap(claimed_at) <= MAX_REGISTRATION_GAP:
+        return None  # `earlier` is recent enough to be the reported deployment itself
     if claim.shares_digest(earlier.identity) or _is_named_by_reference(claim, earlier):
-        return None
+        return None  # the report identifies `earlier` exactly
     latest = match_by_time(claim, claimed_at, candidates)
     if latest is None or latest.hosted is None:
         return None
@@ -163,21 +165,23 @@ def match_rebuild(
 
 
 def _is_named_by_reference(claim: Identity, candidate: Candidate) -> bool:
-    """Return True if the deployment that CI reported (`claim`) names the candidate and does not contradict it."""
+    """Return True if CI's report (`claim`) has the candidate's ID (reference) or alias, and does not contradict it."""
     identity = candidate.identity
-    has_same_reference = claim.reference == identity.reference
-    # `has_own_reference` is False if the reference only repeats the version or commit, which is weaker evidence.
-    is_alias = claim.has_own_reference and claim.reference in candidate.aliases
-    if not (has_same_reference or is_alias):
+    has_real_id = claim.has_own_reference  # rather than a copy of its version or commit
+    matches_id = claim.reference == identity.reference
+    matches_alias = has_real_id and claim.reference in candidate.aliases
+    if not matches_id and not matches_alias:
         return False
+
     if not candidate.is_registered:
-        # Tolerate one difference, because CI may report a merge commit or use other version names.
+        # Only the provider has described the candidate. CI may report a merge commit or name versions differently, so
+        # tolerate a difference in either the content or the version.
         differs_in_both = claim.has_other_content(identity) and claim.has_other_version(identity)
         return not differs_in_both
-    # CI has registered the candidate before, so the versions must agree. A weaker match also compares digest or commit.
-    if has_same_reference and claim.has_own_reference:
+    # CI has reported the candidate before, so its two reports must agree.
+    if matches_id and has_real_id:
         return is_same_version(claim.version, identity.version)
-    return claim.is_repeat_of(identity)
+    return claim.is_repeat_of(identity)  # weaker evidence, so compare the digest or commit as well as the version
 
 
 def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
@@ -190,9 +194,11 @@ def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
         return False
     if claim.shares_digest(identity) or claim.shares_commit(identity):
         return True
-    is_moving_name = not NUMBER_RE.search(claim.version)  # such as "main"
-    shares_fixed_version = claim.shares_version(identity) and not is_moving_name
-    return shares_fixed_version or claim.reference in candidate.aliases
+    # A version without a number, such as "main", is reused by many releases and so proves nothing.
+    is_numbered_version = bool(NUMBER_RE.search(claim.version))
+    if is_numbered_version and claim.shares_version(identity):
+        return True
+    return claim.reference in candidate.aliases
 
 
 def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) -> bool:
@@ -201,7 +207,7 @@ def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) ->
         return False
     references: list[str] = []
     for candidate in candidates:
-        if candidate.hosted:
+        if candidate.hosted:  # its entry in the provider's current list of deployments
             references.extend(candidate.hosted.references)
     if not references:  # the provider currently lists none of the candidates, so compare with the stored references
         references = [candidate.identity.reference for candidate in candidates]

@@ -22,8 +22,11 @@ def get_recovery_deadline(incident: Incident) -> datetime:
 
 
 def get_recovered_at(incident: Incident) -> datetime | None:
-    """Return when the incident last entered MONITORING, or None unless it is still there, healthy and mitigated."""
-    if incident.state != IncidentState.MONITORING or get_overall_health(incident).state != "in_order":
+    """Return when the incident last entered MONITORING, if it is still in that state, healthy and fully mitigated."""
+    if incident.state != IncidentState.MONITORING:
+        return None
+    is_healthy = get_overall_health(incident).state == "in_order"
+    if not is_healthy:
         return None
     if not all(status.is_mitigated for status in list_statuses(incident)):
         return None

@@ -38,13 +38,10 @@ def get_version(revision: Revision) -> str:
 
 
 def has_portal_changes(source: GitSource, latest: Revision) -> bool:
-    """Return True if the latest revision was edited outside Git since the last push.
-
-    `source` records that push. Discarding the pushed draft is not an edit: it only brings back the revision that was
-    published at the time, so the next push overwrites no one's work.
-    """
+    """Return True if the latest revision was edited in the portal since the last Git push, which `source` records."""
     if is_same_text(latest.content, source.content):
         return False
+    # Discarding the pushed draft is not an edit. It leaves the revision that was published at the time of the push.
     was_draft_discarded = latest.number == source.published_number
     return not was_draft_discarded
 

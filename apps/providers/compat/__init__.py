@@ -42,9 +42,9 @@ class LegacyModuleImporter(MetaPathFinder, Loader):
         successor = import_module(MODULES[module.__name__])
         namespace = {name: value for name, value in vars(successor).items() if not name.startswith("_")}
         for name, value in namespace.items():
-            keywords = KEYWORDS.get(f"{successor.__name__}:{name}")
-            if keywords and not inspect.isclass(value):  # classes were patched in place above
-                namespace[name] = _accept_old_keywords(value, keywords)
+            renamed_keywords = KEYWORDS.get(f"{successor.__name__}:{name}")
+            if renamed_keywords and not inspect.isclass(value):  # _patch_classes() has handled the classes
+                namespace[name] = _accept_old_keywords(value, renamed_keywords)
         vars(module).update(namespace)
 
         for old_name, new_name in NAMES.get(module.__name__, {}).items():
@@ -62,16 +62,16 @@ def _patch_classes() -> None:
 
     The classes are patched in place, because the portal and legacy plugins exchange instances in both directions.
     """
-    for target, keywords in KEYWORDS.items():
-        _patch_method_keywords(target, keywords)
-    for target, members in MEMBERS.items():
-        owner = resolve_name(target)
-        for old, new in members.items():
-            setattr(owner, old, _build_member_alias(owner, old, new))
-        overridable_members = dict(members)
-        if owner.__name__ == "Provider":  # plugins also define optional methods that Provider itself does not declare
+    for callable_path, renamed_keywords in KEYWORDS.items():
+        _patch_method_keywords(callable_path, renamed_keywords)
+    for class_path, renamed_members in MEMBERS.items():
+        sdk_class = resolve_name(class_path)
+        for old, new in renamed_members.items():
+            setattr(sdk_class, old, _build_member_alias(sdk_class, old, new))
+        overridable_members = dict(renamed_members)
+        if sdk_class.__name__ == "Provider":  # plugins also define optional methods that Provider does not declare
             overridable_members.update(CAPABILITY_METHODS)
-        _honour_old_overrides(owner, overridable_members)
+        _honour_old_overrides(sdk_class, overridable_members)
 
 
 def _patch_method_keywords(target: str, keywords: Mapping[str, str]) -> None:
@@ -103,8 +103,8 @@ def _build_member_alias(owner: type, old: str, new: str) -> object:
 
     @functools.wraps(member)
     def forward(self: object, *args: object, **kwargs: object) -> object:
-        # Dispatch to the most derived override of the new name, skipping classes that define both names. There, the
-        # new name is a copy of a plugin's old-name override, which called this alias via super() and would recurse.
+        # Like `self.<new>(...)`, but skip classes that define both names. A plugin's override of the old name is also
+        # installed under the new name, so calling it from here would recurse as soon as it calls super().<old>().
         for cls in type(self).__mro__:
             attributes = vars(cls)
             if new in attributes and old not in attributes:

@@ -92,7 +92,7 @@ class RunnerExecutor(CommandExecutor):
         started_at = time.monotonic()
         timeout_seconds = min(job.timeout_seconds, summary.timeout_seconds)
         job_result = self.runner.run(replace(job, timeout_seconds=timeout_seconds), attempt)
-        if job_result.status.changed_nothing:
+        if job_result.status.changed_nothing:  # the runner rejected the job or never started it
             outcome = runner_jobs.classify_unfinished_job(job_result)
             if outcome:
                 self.log(f"✕ {outcome.message}")
@@ -112,8 +112,8 @@ def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResul
     if not has_exited or exit_kind not in list(ExitKind):
         interruption = f"“{title}” reported no exit code. {result.message}".strip()
         return CommandResult(None, result.output, seconds, interruption=interruption)
-    meaning = sanitise_text(result.data.get("meaning"))
-    return CommandResult(result.exit_code, result.output, seconds, OutcomeKind(str(exit_kind)), meaning)
+    exit_code_meaning = sanitise_text(result.data.get("meaning"))
+    return CommandResult(result.exit_code, result.output, seconds, OutcomeKind(str(exit_kind)), exit_code_meaning)
 
 
 def _parse_summary(values: object) -> CommandSummary:

@@ -35,7 +35,10 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Resolve the canary deployment, so that approval applies to exactly that one. Raises ProviderError."""
+    """Fill in the ID of the deployment being rolled out (the canary), so that approval applies to exactly that one.
+
+    A step that advances the release also gets the next stage's traffic percentage. Raises ProviderError.
+    """
     release = rolling_release.fetch_active(access)
     canary_id = rolling_release.get_canary_id(release)
     if not canary_id:
@@ -65,8 +68,7 @@ def _targets_other_deployment(call: ActionCall, canary_id: str) -> bool:
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether the rolling release has been advanced, finished or stopped, as the call requests.
 
-    The canary is the new deployment that gradually receives traffic. Its ID is stored under "brings", so that a
-    different release is detected as drift. Raises ProviderError.
+    The canary is the new deployment that gradually receives traffic. Raises ProviderError.
     """
     target_id = call.parameters.get("deployment") or ""
     release = rolling_release.fetch_active(access)
@@ -76,9 +78,13 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         percent = rolling_release.get_canary_percent(release)
         text = f"A rolling release is sending {percent:g}% of traffic to {canary_id or 'the new deployment'}."
         state = ObservedState.DESIRED if _is_stage_reached(call, percent) else ObservedState.OTHER
-        return Observation(state, text, {"brings": canary_id}, {"percent": percent}, datetime.now(UTC))
+        identity = {"brings": canary_id}  # the deployment being released; a change in it counts as drift
+        return Observation(state, text, identity, readings={"percent": percent}, as_of=datetime.now(UTC))
+    return _observe_ended_release(access, call, target_id)
 
-    # The release is over: it completed if its deployment is live, and was stopped otherwise.
+
+def _observe_ended_release(access: ConnectionConfig, call: ActionCall, target_id: str) -> Observation:
+    """Observe a rolling release that is over. It completed if `target_id` is live, and was stopped otherwise."""
     live_id = production_state.fetch_production(access).live.reference
     text = f"No rolling release to {target_id or 'another deployment'} is in progress. Production is serving {live_id}."
     if call.action == STOP_ROLLING_RELEASE.name:
@@ -86,7 +92,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     else:
         is_done = live_id == target_id
     state = ObservedState.DESIRED if is_done else ObservedState.OTHER
-    return Observation(state, text, {"brings": target_id}, as_of=datetime.now(UTC))
+    identity = {"brings": target_id}  # the deployment being released; a change in it counts as drift
+    return Observation(state, text, identity, as_of=datetime.now(UTC))
 
 
 def _is_stage_reached(call: ActionCall, percent: float) -> bool:
@@ -113,7 +120,11 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         return production_switch.apply(access, ActionCall(ROLLBACK.name, {"deployment": previous_id}), attempt)
     if call.action == FINISH_ROLLING_RELEASE.name:
         return rolling_release.complete(access, attempt, canary_id)
+    return _advance_stage(access, attempt, release, canary_id)
 
+
+def _advance_stage(access: ConnectionConfig, attempt: AttemptContext, release: object, canary_id: str) -> Outcome:
+    """Approve the rolling release's next stage, which sends more traffic to the new deployment."""
     next_index = dig(release, "nextStage", "index")
     if not isinstance(next_index, int):
         return rejected_outcome(
