@@ -53,7 +53,7 @@ class BlockedRun:
 def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
     """Return the organisation's rollbacks that a freeze can block, latest first. Two queries.
 
-    A coordinated rollback is listed once. A freeze on any of its members blocks it, even on one that has ended.
+    A group of coordinated runs is listed once. A freeze on any of its runs blocks it, even on one that has ended.
     """
     unfinished_groups = RollbackGroup.objects.unfinished().filter(organisation_id=organisation_id)
     is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]) | Q(group__in=unfinished_groups)
@@ -63,17 +63,19 @@ def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
     runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
     for run in rollbacks.order_by("-proposed_at").prefetch_related("steps"):
         runs_by_rollback[run.group_or_self].append(run)
-    return [
-        BlockedRun(
-            title=f"{rollback.reference} {rollback.title}",
-            text=FREEZE_MESSAGES[rollback.state],
-            url=rollback.get_absolute_url(),
-            environments=[run.environment for run in runs],
-            auto_resumes=rollback.state in PROGRESSING_STATES,
-            connection_ids=_collect_pending_connection_ids(runs),
-        )
-        for rollback, runs in runs_by_rollback.items()
-    ]
+    return [_build_blocked_run(rollback, runs) for rollback, runs in runs_by_rollback.items()]
+
+
+def _build_blocked_run(rollback: RollbackGroup | Rollback, runs: Sequence[Rollback]) -> BlockedRun:
+    """Summarise a rollback. `runs` holds a group's members, or just the rollback itself."""
+    return BlockedRun(
+        title=f"{rollback.reference} {rollback.title}",
+        text=FREEZE_MESSAGES[rollback.state],
+        url=rollback.get_absolute_url(),
+        environments=[run.environment for run in runs],
+        auto_resumes=rollback.state in PROGRESSING_STATES,
+        connection_ids=_collect_pending_connection_ids(runs),
+    )
 
 
 def _collect_pending_connection_ids(runs: Sequence[Rollback]) -> frozenset[str]:
@@ -120,8 +122,8 @@ def describe_lift_effects(freeze: Freeze) -> str:
         return "The freeze will no longer block the deploy gate."
     all_blocked = list_freezable_runs(freeze.organisation_id)
     active_freezes = list(Freeze.objects.active().filter(organisation_id=freeze.organisation_id))
-    attach_shared_connections(active_freezes)
-    # Use the instance of this freeze that has its shared connections attached.
+    attach_shared_connections(active_freezes)  # a freeze also blocks connections that share a provider account
+    # Switch to the copy of this freeze that was just annotated.
     freeze = next((candidate for candidate in active_freezes if candidate.pk == freeze.pk), freeze)
     resuming = [run.title for run in list_resuming_runs(freeze, all_blocked, active_freezes)]
     not_resuming = [run.title for run in filter_blocked_by(freeze, all_blocked) if run.title not in resuming]
@@ -135,7 +137,7 @@ def describe_lift_effects(freeze: Freeze) -> str:
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
-    """Return the facts for approvers of a lift: the reason for the freeze, the reason to lift it, and the effects."""
+    """Return what approvers see about a request to lift a freeze: why it was set, why to lift it, and the effects."""
     freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
     lift_facts = [

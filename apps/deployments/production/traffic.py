@@ -58,7 +58,9 @@ def _get_shares(
     is_split_by_url = len(set(reference_by_url.values())) > 1
     if is_split_by_url:
         return dict.fromkeys(reference_by_url.values())
-    if live is None or host_report.get("stuck_reason"):  # a stuck release cannot be the standby
+
+    # No split was reported, so pair the live release with an idle standby. A stuck rollout is not a usable standby.
+    if live is None or host_report.get("stuck_reason"):
         return {}
     standby = _find_standby(live, newest_first)
     return {live.reference: 100, standby.reference: 0} if standby else {}
@@ -68,6 +70,7 @@ def _find_standby(live: Deployment, newest_first: Sequence[Deployment]) -> Deplo
     """Return the release that could take all traffic immediately: a newer inactive one, else the previous one."""
     previous = None
     for deployment in newest_first:
+        # `usable`: the host can still serve it. `confirmed`: the host lists it. None means unknown, which is accepted.
         is_unavailable = deployment.usable is False or deployment.confirmed is False or deployment.has_missing_image
         if deployment.pk == live.pk or is_unavailable:
             continue

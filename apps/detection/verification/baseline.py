@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from django.db.models import QuerySet
+
 from apps.checks.models import ProbeRound
 from apps.checks.served_version import matches_deployment
 from apps.deployments.history_models import LivePeriod
@@ -60,25 +62,38 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
     ).order_by("-started_at")
 
     if not was_failing and not _is_discredited(previous.deployment):
-        samples = _load_observed_samples(observations.filter(live_period=previous).first(), period, now)
-        connection_samples = [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE]
-        url_sample_count = len(samples) - len(connection_samples)
-        # The public URL has two sets of samples: the release's own verification, and its last synthetic checks
-        # (`probe_samples`). Prefer the latter if there are enough of them.
-        if len(probe_samples) >= min(MIN_PROBE_ROUNDS, url_sample_count):
-            samples = probe_samples + connection_samples
+        observed_samples = _load_observed_samples(observations.filter(live_period=previous).first(), period, now)
+        samples = _prefer_probe_samples(observed_samples, probe_samples)
         if samples:
             return Baseline(_copy_as_baseline(samples), previous.deployment.version, was_failing)
 
-    # Fall back to the latest verified release that has not been found faulty since.
-    verified = observations.filter(state=VerificationState.VERIFIED, live_period__deployment__rolled_back_by="")
-    verified = verified.exclude(live_period__deployment__good=False).exclude(live_period__deployment=period.deployment)
+    last_verified = _find_last_verified(observations, other_than=period.deployment)
+    if last_verified is None:
+        return Baseline(previous_was_failing=was_failing)
+    samples = _load_observed_samples(last_verified, period, now)
+    return Baseline(_copy_as_baseline(samples), last_verified.live_period.deployment.version, was_failing)
+
+
+def _prefer_probe_samples(
+    observed_samples: list[VerificationSample], probe_samples: list[VerificationSample]
+) -> list[VerificationSample]:
+    """Replace a verification's public URL samples with the latest synthetic checks, if there are enough of those."""
+    other_samples = [sample for sample in observed_samples if sample.source != PUBLIC_URL_SOURCE]
+    url_sample_count = len(observed_samples) - len(other_samples)
+    has_enough_probes = len(probe_samples) >= min(MIN_PROBE_ROUNDS, url_sample_count)
+    return probe_samples + other_samples if has_enough_probes else observed_samples
+
+
+def _find_last_verified(
+    newest_first: QuerySet[ReleaseObservation], other_than: Deployment
+) -> ReleaseObservation | None:
+    """Return the latest observation of a release that passed verification and has not been found faulty since."""
+    verified = newest_first.filter(state=VerificationState.VERIFIED, live_period__deployment__rolled_back_by="")
+    verified = verified.exclude(live_period__deployment__good=False).exclude(live_period__deployment=other_than)
     for observation in verified.select_related("live_period__deployment")[:MAX_VERIFIED_CANDIDATES]:
-        deployment = observation.live_period.deployment
-        if not _is_discredited(deployment):
-            samples = _load_observed_samples(observation, period, now)
-            return Baseline(_copy_as_baseline(samples), deployment.version, was_failing)
-    return Baseline(previous_was_failing=was_failing)
+        if not _is_discredited(observation.live_period.deployment):
+            return observation
+    return None
 
 
 def follows_failed_release(period: LivePeriod) -> bool:
@@ -95,6 +110,7 @@ def began_during_outage(period: LivePeriod) -> bool:
     if previous is None:
         return False
     samples = _load_probe_samples(previous, period)
+    # A release is detected as live with a delay, so the errors just before that may be its own.
     earlier_samples = [sample for sample in samples if sample.measured_at < period.started_at - MAX_DETECTION_DELAY]
     if not earlier_samples:
         return False
@@ -110,7 +126,8 @@ def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample]
         return True
     if not probe_samples:
         return None
-    return _exceeds_threshold(probe_samples, threshold) or _exceeds_threshold(probe_samples[-RECENT_ROUNDS:], threshold)
+    recent_samples = probe_samples[-RECENT_ROUNDS:]  # the overall error rate could hide a recent outage
+    return _exceeds_threshold(probe_samples, threshold) or _exceeds_threshold(recent_samples, threshold)
 
 
 def _exceeds_threshold(samples: Sequence[VerificationSample], threshold: float) -> bool:

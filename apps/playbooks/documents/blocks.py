@@ -106,7 +106,10 @@ class _BlockReader:
     def _iter_text_blocks(
         self, kind: BlockKind, first_line: int, last_line: int, *, number: int = 0, group: int = 0
     ) -> Iterator[Block]:
-        """Yield the blocks of a paragraph or list item, without trailing blank lines. Line numbers are 1-based."""
+        """Yield the blocks of a paragraph or list item, without trailing blank lines. Line numbers are 1-based.
+
+        For a list item, `number` is its number, if any, and `group` is the first line of its list.
+        """
         while last_line > first_line and not self.source[last_line - 1].strip():
             last_line -= 1
         if kind is BlockKind.TEXT:  # a bold label is a block of its own, even without a blank line after it
@@ -114,17 +117,21 @@ class _BlockReader:
                 yield Block(kind, first_line, first_line, self.source[first_line - 1].strip())
                 first_line += 1
 
+        text = self._read_text(kind, first_line, last_line)
+        if kind is BlockKind.TEXT and text.startswith("```"):  # the paragraph starts with a shell command
+            yield Block(BlockKind.CODE, first_line, last_line, text, group=first_line)
+        elif text:
+            yield Block(kind, first_line, last_line, text, number=number, group=group)
+
+    def _read_text(self, kind: BlockKind, first_line: int, last_line: int) -> str:
+        """Return the source lines without list and blockquote markers, and with any commands in code fences."""
         raw = "\n".join(self.source[first_line - 1 : last_line])
         marker = LIST_MARKER_RE.match(raw)
         if kind is BlockKind.ITEM and marker:
             # Blank out the list marker, so that the item's lines are dedented evenly.
             raw = " " * marker.end() + raw[marker.end() :]
         unquoted = BLOCKQUOTE_RE.sub("", raw)
-        text = _fence_commands(textwrap.dedent(unquoted).strip())
-        if kind is BlockKind.TEXT and text.startswith("```"):
-            yield Block(BlockKind.CODE, first_line, last_line, text, group=first_line)
-        elif text:
-            yield Block(kind, first_line, last_line, text, number=number, group=group)
+        return _fence_commands(textwrap.dedent(unquoted).strip())
 
     def _starts_with_label(self, line_number: int) -> bool:
         """Return True if the line is only a bold label, or if it and the next line both start with one."""
@@ -137,7 +144,7 @@ class _BlockReader:
         return is_only_label or bool(BOLD_LABEL_RE.match(next_line))
 
     def _iter_list_items(self, node: SyntaxTreeNode) -> Iterator[Block]:
-        """Yield one block per list item. A bullet's numbered sublist is split out if it has two or more items."""
+        """Yield one block per list item. A numbered procedure nested in a bullet gets blocks of its own."""
         group = _get_line_range(node).first  # the list's first line identifies its items as siblings
         for item in node.children:
             first_line, last_line = _get_line_range(item)
@@ -147,7 +154,7 @@ class _BlockReader:
                 continue
 
             sublist = next((child for child in item.children if child.type == "ordered_list"), None)
-            if sublist is None or len(sublist.children) < 2:
+            if sublist is None or len(sublist.children) < 2:  # a single numbered item is not a procedure
                 yield from self._iter_text_blocks(BlockKind.ITEM, first_line, last_line, group=group)
             else:
                 sublist_line = _get_line_range(sublist).first
@@ -183,7 +190,6 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
     first_content_line = first_line + 1 if node.type == "fence" else first_line
     language = node.info.strip().lower()
     numbered_starts = _find_step_starts(lines)
-    step_numbers = {start: number for number, start in enumerate(numbered_starts, start=1)}
     step_starts = numbered_starts or _find_rollback_starts(lines, language)
 
     boundaries = sorted({0, *step_starts, len(lines)})
@@ -192,23 +198,25 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
         if not text:
             continue
         # The first and last parts also span the opening and closing fences.
-        top = first_line if start == 0 else first_content_line + start
-        bottom = last_line if stop == len(lines) else first_content_line + stop - 1
+        part_first_line = first_line if start == 0 else first_content_line + start
+        part_last_line = last_line if stop == len(lines) else first_content_line + stop - 1
         has_code = text.startswith("```") or "\n```" in text  # a part with only comments was formatted as prose
         kind = BlockKind.CODE if has_code else BlockKind.TEXT
-        yield Block(kind, top, bottom, text, number=step_numbers.get(start, 0), group=first_line)
+        number = numbered_starts.index(start) + 1 if start in numbered_starts else 0  # 0 means unnumbered
+        yield Block(kind, part_first_line, part_last_line, text, number=number, group=first_line)
 
 
 def _find_step_starts(lines: Sequence[str]) -> list[int]:
     """Return the indexes of lines that start a step (“# Step 1: …”, “# 1. …”, “1. …”), if numbered from 1."""
     if lines[0].startswith("#!"):  # a script runs as a whole
         return []
-    step_comments = [index for index, line in enumerate(lines) if STEP_COMMENT_RE.match(line)]
+    step_comments = [index for index, line in enumerate(lines) if STEP_COMMENT_RE.match(line)]  # “# Step 1: …”
     if step_comments:
         first_number = re.search(r"\d+", lines[step_comments[0]])
         if first_number and int(first_number.group()) == 1:
             return step_comments
-    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):  # the numbers may list alternatives
+    # Without the word “Step”, numbers next to a comment such as “# Or: …” may list alternatives.
+    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):
         return []
 
     if numbered_comments := _find_numbered_lines(lines, NUMBERED_COMMENT_RE):
@@ -239,16 +247,23 @@ def _describes_command(lines: Sequence[str], starts: Sequence[int]) -> bool:
 
 
 def _find_rollback_starts(lines: Sequence[str], language: str) -> list[int]:
-    """Return the line indexes at which to split a code block: the start of each comment above a command.
+    """Return the line indexes at which to split a code block that has several rollback commands, or else [].
 
-    Split only if several parts roll back, because they may be alternatives that must not all run in one step.
-    Scripts and compound commands stay whole, as does code that already marks its alternatives, as in “# Or: …”.
+    Such commands may be alternatives that must not all run in one step.
     """
     code = "\n".join(line for line in lines if _is_code(line) or line.startswith("#!"))
     has_marked_alternatives = any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines)
     if COMPOUND_COMMAND_RE.search(code) or has_marked_alternatives:
-        return []
+        return []  # a script must run whole, and alternatives marked like “# Or: …” are already explicit
 
+    starts = _find_comments_above_code(lines)
+    parts = ["\n".join(lines[start:stop]) for start, stop in pairwise([*starts, len(lines)])]
+    rollback_parts = [part for part in parts if assess(fence_code(part, language)).rolls_back]
+    return starts if len(rollback_parts) > 1 else []
+
+
+def _find_comments_above_code(lines: Sequence[str]) -> list[int]:
+    """Return the index of the first line of each comment that is followed by code."""
     starts = []
     comment_start = None
     for index, line in enumerate(lines):
@@ -260,26 +275,29 @@ def _find_rollback_starts(lines: Sequence[str], language: str) -> list[int]:
         elif _is_code(line) and comment_start is not None:
             starts.append(comment_start)
             comment_start = None
-
-    parts = ["\n".join(lines[start:stop]) for start, stop in pairwise([*starts, len(lines)])]
-    rollback_parts = [part for part in parts if assess(fence_code(part, language)).rolls_back]
-    return starts if len(rollback_parts) > 1 else []
+    return starts
 
 
 def _is_code(line: str) -> bool:
     return bool(line.strip()) and not COMMENT_RE.match(line)
 
 
+def _pop_step_title(lines: list[str]) -> str:
+    """Remove the leading comment, such as “# 1. Stop the app”, from `lines`. Return its text without the number."""
+    first_line = lines.pop(0)
+    title = LIST_MARKER_RE.sub("", _uncomment(first_line), count=1).strip()
+    while lines and COMMENT_CONTINUATION_RE.match(lines[0]):
+        continuation = lines.pop(0)
+        title += " " + _uncomment(continuation).strip()
+    return title
+
+
 def _format_code_block(language: str, lines: Sequence[str], *, is_step: bool) -> str:
-    """Format code lines as Markdown. A numbered comment becomes the step title; comment-only code becomes prose."""
+    """Format code lines as Markdown. A step's leading comment becomes its title; comment-only code becomes prose."""
     body_lines = textwrap.dedent("\n".join(lines)).split("\n")
     title = ""
     if is_step:
-        title_line = body_lines.pop(0)
-        title = LIST_MARKER_RE.sub("", _uncomment(title_line), count=1).strip()
-        while body_lines and COMMENT_CONTINUATION_RE.match(body_lines[0]):
-            continuation = body_lines.pop(0)
-            title += " " + _uncomment(continuation).strip()
+        title = _pop_step_title(body_lines)
 
     nonblank_lines = [line for line in body_lines if line.strip()]
     if not nonblank_lines:

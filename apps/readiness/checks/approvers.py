@@ -80,7 +80,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     step_requirements = [
         _load_requirement(context, terms, position) for position, terms in _get_step_terms(context).items()
     ]
-    start_requirement = _load_requirement(context, start_policy.as_plan())
+    start_terms = start_policy.as_plan()
+    start_requirement = _load_requirement(context, start_terms)
     requirements = [*step_requirements, start_requirement]
     # Each check returns a problem or None. The most serious comes first.
     yield (
@@ -114,7 +115,7 @@ def _predict_start_policy(context: CheckContext, incident: Incident) -> PolicyDe
 
 
 def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
-    """Return the approval terms by step position: from the draft plan if there is one, otherwise predicted."""
+    """Return the required approvals by step position, from the dry run's draft plan or else from the rules."""
     if context.plan is None:
         return {}
     if draft := context.plan.draft:
@@ -187,9 +188,10 @@ def _check_sign_in(
     for requirement in requirements:
         for candidate_ids in requirement.eligible_ids:  # one list of people per required vote
             eligible_voter_ids.update(candidate_ids)
-    absent_ids = eligible_voter_ids - joined_voter_ids
-    absent_ids.update(proposer_ids - joined_proposer_ids)
-    message = f"Too few users can sign in to propose and approve it. Not joined yet: {_format_names(absent_ids)}."
+    invited_voter_ids = eligible_voter_ids - joined_voter_ids
+    invited_proposer_ids = proposer_ids - joined_proposer_ids
+    invited_names = _format_names(invited_voter_ids | invited_proposer_ids)
+    message = f"Too few users can sign in to propose and approve it. Not joined yet: {invited_names}."
     fix = Fix("Send their invitations again, or give the role to someone else.", reverse("accounts:people"))
     return CheckResult(
         CheckName.APPROVERS, ReadinessState.AT_RISK, message, _get_cause(context, "approver_invited"), fix
@@ -226,7 +228,8 @@ def _check_other_severities(
             continue
         checked_approvers.append(policy.required_approvers)
 
-        requirement = _load_requirement(context, policy.as_plan())
+        terms = policy.as_plan()
+        requirement = _load_requirement(context, terms)
         if unmet := _find_unmet([requirement], proposer_ids):
             message = f"No one could approve a rollback in a {severity} incident. {unmet.explain_gap()}"
             fix = _build_roles_fix(context, severity)

@@ -72,7 +72,7 @@ def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, object
         for candidate in components
         if id_or_name in (str(candidate.get("id")), dig(candidate, "attributes", "name"))
     ]
-    if len(matches) == 1 and str(matches[0].get("id")).isdigit():
+    if len(matches) == 1 and str(matches[0].get("id")).isdigit():  # a valid Cachet ID is numeric
         return matches[0]
     count_text = "no component" if not matches else "multiple components"
     advice = "Check the name." if not matches else "Use the component ID instead."

@@ -63,29 +63,28 @@ def read_service_state(access: ConnectionConfig) -> HostState[Service]:
     deploys = [entry["deploy"] for entry in fetch_page(access, f"{path}/deploys", "The deploys")]
     service = Service(settings, {deploy["id"]: deploy for deploy in deploys})
 
-    # A rollback creates a copy of a deploy. `references` maps every deploy ID to that of its original.
-    targets = _fetch_rollback_targets(access, deploys)
-    references, moved_tags = _resolve_references(service, targets)
-    originals = [deploy for deploy in deploys if references[deploy["id"]] == deploy["id"]]
+    # A rollback creates a copy of a deploy. A release is identified by the ID of the original deploy.
+    rollback_targets = _fetch_rollback_targets(access, deploys)
+    original_ids, moved_tags = _resolve_references(service, rollback_targets)
+    originals = [deploy for deploy in deploys if original_ids[deploy["id"]] == deploy["id"]]
 
-    live = next((references[deploy["id"]] for deploy in deploys if deploy["status"] == "live"), "")
-    # Render lists deploys newest first.
-    newer_deploys = list(takewhile(lambda deploy: deploy["status"] != "live", deploys))
-    pending = next((references[deploy["id"]] for deploy in newer_deploys if _is_in_progress(deploy)), "")
+    live_id = next((original_ids[deploy["id"]] for deploy in deploys if deploy["status"] == "live"), "")
+    newer_than_live = list(takewhile(lambda deploy: deploy["status"] != "live", deploys))  # listed newest first
+    pending_id = next((original_ids[deploy["id"]] for deploy in newer_than_live if _is_in_progress(deploy)), "")
 
-    failures = _collect_failures(newer_deploys, references)
-    failures.pop(live, None)  # a failed redeploy of the live release does not make that release a failure
-    # If an image tag moved, the live rollback runs the wrong image. Its intended target failed, unless being retried.
-    missed_target = moved_tags.get(live)
-    if missed_target and missed_target != pending:
-        failures[missed_target] = MOVED_TAG_MESSAGE
+    failures = _collect_failures(newer_than_live, original_ids)
+    failures.pop(live_id, None)  # a failed redeploy of the live release does not make that release a failure
+    # A rollback pulls the wrong image if its tag has moved. Report the intended release as failed until it is retried.
+    intended_id = moved_tags.get(live_id)
+    if intended_id and intended_id != pending_id:
+        failures[intended_id] = MOVED_TAG_MESSAGE
 
     return HostState(
-        releases=tuple(_build_release(service, deploy, references) for deploy in originals),
-        serving={live: 100} if live and not service.is_suspended else {},  # percent of traffic
-        desired=pending or live,
+        releases=tuple(_build_release(service, deploy, original_ids) for deploy in originals),
+        serving={live_id: 100} if live_id and not service.is_suspended else {},  # percent of traffic
+        desired=pending_id or live_id,
         resource=service,
-        is_rolling_out=bool(pending),
+        is_rolling_out=bool(pending_id),
         failures=failures,
         problem=SUSPENDED_MESSAGE if service.is_suspended else "",
         is_held=service.supports_auto_deploy and service.auto_deploy_trigger == "off",  # new releases are blocked
@@ -135,15 +134,12 @@ def _is_in_progress(deploy: Json) -> bool:
 
 
 def _fetch_rollback_targets(access: ConnectionConfig, deploys: Sequence[Json]) -> dict[str, str]:
-    """Map each rollback's deploy ID to the ID of the deploy that it restored.
-
-    Render names the target only in "deploy_started" events, which take precedence. Otherwise, the target is the older
-    deploy with the same commit or image, if there is just one: several may differ in their environment variables.
-    """
+    """Map each rollback's deploy ID to the ID of the deploy that it restored."""
     rollbacks = [deploy for deploy in deploys if deploy.get("trigger") == "rollback"]
     if not rollbacks:
         return {}
 
+    # Infer the target from its commit or image. Several matches are ambiguous: their environment variables may differ.
     targets = {}
     for rollback in rollbacks:
         older_deploys = deploys[deploys.index(rollback) + 1 :]  # the list is ordered newest first
@@ -151,6 +147,7 @@ def _fetch_rollback_targets(access: ConnectionConfig, deploys: Sequence[Json]) -
         if len(matches) == 1:
             targets[rollback["id"]] = matches[0]
 
+    # Where an event names the target, it overrides the inference.
     oldest_rollback = rollbacks[-1]
     for details in list_event_details(access, "deploy_started", since=oldest_rollback["createdAt"]):
         if target_id := dig(details, "trigger", "rollbackTargetDeployId"):
@@ -178,24 +175,21 @@ class DeployReferences(NamedTuple):
 
 
 def _resolve_references(service: Service, targets: Mapping[str, str]) -> DeployReferences:
-    """Map each deploy ID to its original's ID, or to itself. `targets` maps each rollback to the deploy it restored.
-
-    A rollback that pulled a different image, because the tag had moved, is not a copy. `moved_tags` maps such rollbacks
-    to the original that they were meant to restore.
-    """
-    references: dict[str, str] = {}
-    moved_tags: dict[str, str] = {}
+    """Trace each deploy to the original that it copies. `targets` maps each rollback to the deploy it restored."""
+    original_ids: dict[str, str] = {}
+    moved_tags: dict[str, str] = {}  # rollback ID to the original that it failed to restore
     for deploy_id, deploy in reversed(list(service.deploys.items())):  # oldest first, so originals precede copies
         target_id = targets.get(deploy_id, "")
-        original_id = references.get(target_id)
-        if not original_id:
-            references[deploy_id] = deploy_id
-        elif has_different_digest(deploy, service.deploys[original_id]):  # the tag has moved, so it is not a copy
-            references[deploy_id] = deploy_id
+        original_id = original_ids.get(target_id)
+        if not original_id:  # not a rollback to a known deploy, so it is an original itself
+            original_ids[deploy_id] = deploy_id
+        elif has_different_digest(deploy, service.deploys[original_id]):
+            # The image tag has moved, so the rollback pulled another image and is not a copy.
+            original_ids[deploy_id] = deploy_id
             moved_tags[deploy_id] = original_id
         else:
-            references[deploy_id] = original_id
-    return DeployReferences(references, moved_tags)
+            original_ids[deploy_id] = original_id
+    return DeployReferences(original_ids, moved_tags)
 
 
 def _build_release(service: Service, deploy: Json, references: Mapping[str, str]) -> HostedDeployment:

@@ -121,7 +121,7 @@ class Render(HostingProvider[Service]):
         return state.resource.supports_auto_deploy and super().should_hold(state, action, reference)
 
     def switch(self, access: ConnectionConfig, state: HostState[Service], goal: Goal, changes: ChangeSender) -> None:
-        """Turn auto-deploy off if `goal.hold` is set, or else on, and then deploy the release in `goal`.
+        """Deploy the release in `goal`. Auto-deploy is turned off to block new releases (`goal.hold`), or else on.
 
         Auto-deploy is changed first, so that a push in between cannot replace the rollback.
         """
@@ -130,19 +130,10 @@ class Render(HostingProvider[Service]):
         if is_hold_only and not state.resource.supports_auto_deploy:
             raise ChangeFailedError(rejected_outcome(f"{NO_AUTO_DEPLOY_MESSAGE} Nothing was changed."))
 
-        if state.is_held != goal.hold:  # new releases are held by turning auto-deploy off
-            position = "off" if goal.hold else "on"
-            expected_auto_deploy = "no" if goal.hold else "yes"
-            changes.send(
-                "PATCH",
-                path,
-                body={"autoDeployTrigger": "off" if goal.hold else get_resume_trigger(access)},
-                operation=f"turn auto-deploy {position}",
-                done=f"Auto-deploy was turned {position}.",
-                confirms=lambda service: dig(service, "autoDeploy") == expected_auto_deploy,
-            )
+        if state.is_held != goal.hold:
+            self._set_auto_deploy(access, changes, is_enabled=not goal.hold)
 
-        if not is_hold_only and not goal.is_requested(state):
+        if not is_hold_only and not goal.is_requested(state):  # skip a release that is already live or rolling out
             changes.send(
                 "POST",
                 f"{path}/rollback",
@@ -151,6 +142,18 @@ class Render(HostingProvider[Service]):
                 done=f"Render started to redeploy {goal.label}.",
                 confirms=lambda deploy: dig(deploy, "id") and dig(deploy, "status"),
             )
+
+    def _set_auto_deploy(self, access: ConnectionConfig, changes: ChangeSender, *, is_enabled: bool) -> None:
+        on_or_off = "on" if is_enabled else "off"
+        expected_auto_deploy = "yes" if is_enabled else "no"
+        changes.send(
+            "PATCH",
+            get_service_path(access),
+            body={"autoDeployTrigger": get_resume_trigger(access) if is_enabled else "off"},
+            operation=f"turn auto-deploy {on_or_off}",
+            done=f"Auto-deploy was turned {on_or_off}.",
+            confirms=lambda service: dig(service, "autoDeploy") == expected_auto_deploy,
+        )
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the dashboard's URL. A service's own URL depends on its type, which the settings do not include."""
