@@ -96,16 +96,17 @@ def _close_task(item: Item, notification: Notification, issue_status: IssueStatu
 
 
 def _iter_open_tasks(connection: Connection | None = None) -> Iterator[TrackedTask]:
-    """Yield each open task that has an issue, optionally for one connection only."""
+    """Yield each open postmortem action item that has a tracker issue, optionally for one tracker connection only."""
     items = Item.objects.filter(state=OPEN, checklist__title__in=CHECKLIST_TITLES)
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     open_items = {get_issue_key(item): item for item in load_rows(items)}
     # Tracker issues are created by outbox notifications: `reason` identifies the item, and `external_url` the issue.
     notifications = Notification.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
-    notifications = (
-        notifications.filter(connection=connection) if connection else notifications.exclude(connection=None)
-    )
+    if connection:
+        notifications = notifications.filter(connection=connection)
+    else:
+        notifications = notifications.exclude(connection=None)
     for notification in load_rows(notifications.select_related("connection").order_by("created_at")):
         yield TrackedTask(open_items[notification.reason], notification)
 

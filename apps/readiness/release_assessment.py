@@ -55,14 +55,15 @@ def assess_release(
         return RollbackAssessment(ReadinessState.NOT_READY, warnings=(warning,))
 
     was_live_before = promotion.is_return(environment, resolution)
-    is_live = was_live_before and environment.live in resolution.matches
-    target = _select_target(environment, is_live=is_live)
+    is_live_now = was_live_before and environment.live in resolution.matches  # `matches` are the release's deployments
+    target = _select_target(environment, is_live=is_live_now)
     readiness = current.get_readiness(environment, internal_visibility)
-    problems = _list_problems(readiness, environment.live, target, is_live=is_live)
+    problems = _list_problems(readiness, environment.live, target, is_live=is_live_now)
 
+    # The problems decide the overall state. Their messages are split into failures, which can block, and warnings.
     failure_messages = _describe(problems, ReadinessState.NOT_READY, f"{name} could not be rolled back.")
     warnings = _describe(problems, ReadinessState.AT_RISK, f"A rollback of {name} would be at risk.")
-    if target and not was_live_before:
+    if target and not was_live_before:  # only a release that is new here brings new migrations
         migration_risk = _find_migration_risk(resolution, target)
         if migration_risk:
             problems.append(migration_risk)
@@ -81,9 +82,9 @@ def assess_release(
 def _list_problems(
     readiness: current.Readiness, live: Deployment, target: Deployment | None, *, is_live: bool
 ) -> list[CheckResult]:
-    """Return what would hinder rolling a release back to `target`, based on the environment's stored checks.
+    """Return what would hinder rolling the assessed release back to `target`. `is_live` means it is already deployed.
 
-    `live` is the deployment that is live today. `is_live` means that it is itself the release being assessed.
+    `readiness` has the stored results of checking a rollback of `live`, the deployment that is live today.
     """
     check_names = {check.name for check in readiness.checks}
     # The target check is left out if the playbook does not switch releases.
@@ -92,10 +93,14 @@ def _list_problems(
         return readiness.problems
     if target is None:
         return [_describe_missing_target(live, is_live=is_live)]
-    if target != live:
-        return readiness.problems
+    if target == live:
+        return _list_problems_for_live_target(readiness, live)
+    return readiness.problems
 
-    # The live release will become the target, so the stored results about today's target do not apply.
+
+def _list_problems_for_live_target(readiness: current.Readiness, live: Deployment) -> list[CheckResult]:
+    """Return what would hinder rolling back to today's live release, once a new one has replaced it."""
+    # The stored target checks are about an older release, so they do not apply.
     problems = [problem for problem in readiness.problems if problem.name not in TARGET_CHECKS]
     if any(_is_missing_target(problem) for problem in readiness.problems):
         problems.append(NOT_PLANNED)  # with no target so far, the playbook could not be checked
@@ -137,9 +142,9 @@ def _as_replaced(live: Target) -> Target:
 
 
 def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:
-    """Report that there is no rollback target. `live` is a candidate unless it is the assessed release (`is_live`)."""
+    """Report that the assessed release has no rollback target. `is_live` means that it is already deployed."""
     message = "No earlier release qualifies as a rollback target."
-    if not is_live:
+    if not is_live:  # it will replace the live release, so that was considered as a target too
         message = f"Neither the live release, {live.version}, nor an earlier one qualifies as a rollback target."
     return CheckResult(CheckName.TARGET, ReadinessState.NOT_READY, message)
 
@@ -149,10 +154,10 @@ def _find_migration_risk(resolution: Resolution, target: Deployment) -> CheckRes
 
     The migrations come from `resolution.matches`, the release's registered deployments in any environment.
     """
-    applied_ids = {migration["id"] for migration in target.migrations}
-    declared = [migration for deployment in resolution.matches for migration in deployment.migrations]
-    destructive_ids = {migration["id"] for migration in declared if migration["kind"] != ADDITIVE}
-    breaking_ids = destructive_ids - applied_ids
+    target_migration_ids = {migration["id"] for migration in target.migrations}
+    release_migrations = [migration for deployment in resolution.matches for migration in deployment.migrations]
+    destructive_ids = {migration["id"] for migration in release_migrations if migration["kind"] != ADDITIVE}
+    breaking_ids = destructive_ids - target_migration_ids
     if not breaking_ids:
         return None
     migration_names = join_names(sorted(breaking_ids), "or")

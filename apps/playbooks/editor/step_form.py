@@ -91,9 +91,10 @@ class StepForm(DynamicForm, VersionedForm):
             changes["replaces"] = cleaned_data["replaces"] or None
         changes |= self._get_type_changes()
 
-        for name, value in self.to_playbook_fields().items():  # the advanced fields
+        advanced_values = self.to_playbook_fields()
+        for name, value in advanced_values.items():
             old_value = self.step_document.get(name)
-            new_value = preserve_notation(get_step_specs()[name], old_value, value)
+            new_value = preserve_notation(get_step_specs()[name], old_value, value)  # keeps the author's YAML shorthand
             changes[name] = _as_replacement(new_value, old_value)
         return changes
 
@@ -127,11 +128,14 @@ def _as_replacement(value: object, old: object) -> object:
     if isinstance(value, dict) and isinstance(old, dict):
         removals = dict.fromkeys(old, None)  # None removes each old key that `value` does not set again
         return removals | value
-    return value or None
+    return value or None  # an empty value removes the field
 
 
 def _iter_type_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, forms.Field]]:
-    """Yield `(name, form field)` for the fields that are specific to the step's type."""
+    """Yield `(name, form field)` for the fields that are specific to the step's type.
+
+    If several providers implement the step's action or check, the first one's parameters are used.
+    """
     if isinstance(step, ActionStep):
         provider_actions = catalogue.get_actions(step.use)
         parameters = provider_actions[0].action.parameters if provider_actions else ()
@@ -188,13 +192,13 @@ def _iter_parameter_fields(
 
 
 def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:
-    """Return a parameter's form field. A value of another type, such as a placeholder, is edited as text."""
+    """Return the form field for a parameter's declared kind, or for its value's type if the value does not fit."""
     if parameter.kind in ("number", "yes_no", "choice"):
         fits_declared_kind = value is None or not parameter.get_error(value)
         if fits_declared_kind:
             return build_parameter_field(parameter, value)
 
-    # Otherwise the type of the value selects the field.
+    # For example, a number parameter that is set to the placeholder "{inputs.count}" needs a text field.
     if isinstance(value, bool):
         return build_parameter_field(replace(parameter, kind="yes_no"), value)
     if isinstance(value, (int, float)):

@@ -107,13 +107,14 @@ class LeasedRun:
         Inside it, `self.steps` and `self.attempts` are up to date; modify those instances instead of reloading them.
         Batched writes are sent to Postgres together at the end.
         """
-        self.flush()
+        self.flush()  # wait for earlier deferred writes
         self._last_write_at = None
         try:
             with atomic_batch():
                 sent_at = time.monotonic()
-                now = self._apply_row(self._lock_row(), sent_at)
-                with frozen_at(now):
+                row = self._lock_row()
+                now = self._apply_row(row, sent_at)  # refreshes the cached run and returns the database time
+                with frozen_at(now):  # all writes in the block share this timestamp
                     yield self.rollback
         except BaseException:
             self._invalidate_cache()
@@ -132,13 +133,10 @@ class LeasedRun:
     def write(
         self, operation: WriteOperation[T], *, deferred: bool = False, on_lost: LostWriteHandler | None = None
     ) -> T:
-        """Run `operation` with optimistic locking: send its writes as one batch that fails if the run's row changed.
+        """Run `operation` and send its writes as one batch, which Postgres rejects if the run's row has changed.
 
-        If the row did change, or `operation` reads from the database, it runs a second time under the row lock.
-
-        - `deferred`: return without waiting for the batch. If it fails, later batches are skipped and `flush` handles
-          the failure. Otherwise, wait for this batch and all earlier ones.
-        - `on_lost`: called if a lost lease or a database error leaves the write unconfirmed.
+        After such a conflict, `operation` runs again under the row lock. With `deferred`, return without waiting, and
+        leave any failure to `flush`. `on_lost` is called if a lost lease or database error may have lost the write.
         """
         # A batch needs an accurate estimate of the database time, and must be its own transaction.
         must_lock = self._pessimistic or not self._clock.is_synchronised or connection.in_atomic_block
@@ -150,7 +148,7 @@ class LeasedRun:
         try:
             with self._collect_batch(now) as batch:
                 return_value = operation(self.rollback)
-        except UnexpectedQueryError:
+        except UnexpectedQueryError:  # an operation that reads from the database cannot be batched
             return self._write_locked(operation, on_lost)
 
         if deferred:
@@ -160,15 +158,22 @@ class LeasedRun:
             return return_value
 
         self._send_batch(now, expected_row, batch, on_failure=self._invalidate_cache)
+        is_committed = self._wait_for_commit()
+        if is_committed:
+            return return_value
+        return self._write_locked(operation, on_lost)
+
+    def _wait_for_commit(self) -> bool:
+        """Wait for all pending batches. Return False if the latest had a write conflict; raise on other failures."""
         try:
             self._pipeline.flush()
         except DatabaseError as error:
-            if self._failed_writes:  # an earlier batch failed, so this one did not run
+            if self._failed_writes:  # an earlier, deferred batch failed, so the latest did not run
                 self._recover_failed_writes(error)  # always raises
-            if not is_stale_write(error):
-                raise
-            return self._write_locked(operation, on_lost)
-        return return_value
+            if is_stale_write(error):
+                return False
+            raise
+        return True
 
     @contextmanager
     def _collect_batch(self, now: datetime) -> Iterator[Batch]:
@@ -186,9 +191,10 @@ class LeasedRun:
     def _send_batch(
         self, now: datetime, expected_row: list[object], batch: Batch, on_failure: Callable[[], None]
     ) -> None:
-        """Send the batch with a precondition, which rejects it if the run's row differs from `expected_row`.
+        """Send a batch of writes without waiting for the result. `now` is the timestamp that they were made with.
 
-        It is also rejected unless the database time is between `now` and MAX_WRITE_DELAY_SECONDS after it.
+        Postgres rejects the batch if the run's row differs from `expected_row`, or if `now` is in the future or more
+        than MAX_WRITE_DELAY_SECONDS old. Its reply also updates this worker's estimate of the database clock.
         """
         if self._pipeline.error:
             self.flush()  # handles the failure of an earlier batch, and raises
@@ -216,21 +222,17 @@ class LeasedRun:
             self._recover_failed_writes(error)
 
     def _recover_failed_writes(self, error: DatabaseError) -> NoReturn:
-        """Handle failed deferred writes, then raise `StaleStateError` after a write conflict, or else `error`.
-
-        A write that has an `on_lost` callback is retried under the row lock after a conflict. After any other error,
-        the callback is called.
-        """
+        """Salvage failed deferred writes, then raise `StaleStateError` for a write conflict, or else `error`."""
         self._invalidate_cache()
         failed_writes = self._failed_writes
         self._failed_writes = []
         for operation, on_lost in failed_writes:
-            if on_lost is None:  # a write without this callback may be dropped
+            if on_lost is None:  # only writes that must not be lost have this fallback, so drop the others
                 continue
             if is_stale_write(error):
                 self._write_locked(operation, on_lost)
             else:
-                abandon_connection(on_lost)
+                abandon_connection(on_lost)  # closes the database connection, then calls the fallback
         if is_stale_write(error):
             raise StaleStateError from error
         raise error
@@ -272,7 +274,7 @@ class LeasedRun:
 
     def snapshot(self) -> RunSnapshot:
         """Return an immutable snapshot for the scheduler. Snapshots of finished steps are cached."""
-        if self.rollback.compensating:  # a finished step may now be undone
+        if self.rollback.compensating:  # the run is undoing its steps, so finished ones can change again
             self._finished_snapshots = {}
         steps = [step for position, step in self.steps.items() if position not in self._finished_snapshots]
         attempts = [attempt for attempt in self.attempts if attempt.position not in self._finished_snapshots]
@@ -334,18 +336,21 @@ class LeasedRun:
 
         `sent_at` is the query's monotonic start time. Raises `LeaseLostError` if the fencing token has changed.
         """
-        now, last_line_number, *values = row
+        now, last_log_line_number, *values = row
         self._clock.add_sample(now, sent_at)
         for name, value in zip(MUTABLE_FIELDS, values, strict=True):
             setattr(self.rollback, name, value)
         if self.rollback.fence != self.lease.fence:
             raise LeaseLostError
-        self._line_numbers = count((last_line_number or 0) + 1)
+        self._line_numbers = count((last_log_line_number or 0) + 1)
+        self._reload_steps_if_stale()
+        return now
 
-        # Apart from this worker, only operator decisions change steps and attempts, so reload when their count changes.
-        if self._loaded_version != self.rollback.decisions:
+    def _reload_steps_if_stale(self) -> None:
+        """Reload the cached steps and attempts if an operator has intervened. Nobody else can change them."""
+        decision_count = self.rollback.decisions  # serves as the cache version
+        if self._loaded_version != decision_count:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))
             self._finished_snapshots = {}
-            self._loaded_version = self.rollback.decisions
-        return now
+            self._loaded_version = decision_count

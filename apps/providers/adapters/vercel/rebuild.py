@@ -55,7 +55,8 @@ class BuildSource:
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Warn if nothing will be rebuilt, or if the build cannot go live automatically. Raises ProviderError."""
     warnings = []
-    if call.action != BUILD.name:
+    is_redeploy = call.action != BUILD.name  # BUILD starts from a branch, not from an existing deployment
+    if is_redeploy:
         source = _resolve_source(access, call)
         if source.prebuilt:
             text = (
@@ -77,9 +78,9 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether this step's build exists. Any build counts as the desired state; `verify` checks its status."""
     source = _resolve_source(access, call)
-    identity = {"source": source.name, "build": "absent"}
     build = _find_build_by_meta(access, STEP_META_KEY, attempt.marker) if attempt else None
     if not build:
+        identity = {"source": source.name, "build": "absent"}  # compared between observations to detect drift
         text = f"This step has not built {source.name}."
         return Observation(ObservedState.OTHER, text, identity, as_of=datetime.now(UTC))
 
@@ -90,7 +91,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         commit_message = sanitise_text(dig(build, "meta", "githubCommitMessage"))
         readings["commit"] = f"{commit[:7]}: {commit_message}"
     text = f"Build {readings['deployment']} is {state}."
-    return Observation(ObservedState.DESIRED, text, {**identity, "build": "there"}, readings, datetime.now(UTC))
+    identity = {"source": source.name, "build": "there"}
+    return Observation(ObservedState.DESIRED, text, identity, readings, datetime.now(UTC))
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -153,8 +155,8 @@ def verify(
 
 
 def list_lasting_effects(call: ActionCall) -> Sequence[str]:
-    """List what a new build does not change."""
-    if call.action == BUILD.name:
+    """List what redeploying an existing deployment does not change."""
+    if call.action == BUILD.name:  # a build from a branch, not a redeploy
         return ()
     return (
         "The same commit is rebuilt. Prebuilt output is reused unchanged.",

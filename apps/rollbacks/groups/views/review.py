@@ -63,7 +63,7 @@ def collect(
 
 
 def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
-    """Return one approval card for each set of members that have the same rule and the same decisions."""
+    """Return the approval cards of a multi-environment rollback. Members with the same rule and votes share one."""
     requests = [member.run.approval_request for member in members]
     prefetch_related_objects(requests, *CARD_PREFETCHES, "confirmed_by")
     sections = collect(members, lambda member: [member.run.approval_request], key=_get_approval_key)
@@ -71,7 +71,7 @@ def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem
 
 
 def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Rollback]]:
-    """Group the rollbacks that go from the same code to the same code, with one run representing each group."""
+    """Group the rollbacks by their source and target code, omitting those that do not change the release."""
 
     def list_release_changes(member: MemberProgress) -> list[Rollback]:
         run = member.run

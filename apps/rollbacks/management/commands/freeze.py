@@ -26,15 +26,16 @@ class Command(BaseCommand):
         """Create the freeze. --all needs no extra permission, because shell access controls the installation."""
         person = get_person_by_email(options["user"], options["organisation"])
         target = resolve_freeze_scope(person, options)
+        frozen_activity = options["stops"]  # for example, "deployments"
         with as_command_error():
             reason = validation.clean_text(options["reason"], "reason", limit=2000)
             if target.scope == "all":
-                freeze = freeze_all(person.organisation, by=person, stops=options["stops"], reason=reason)
+                freeze = freeze_all(person.organisation, by=person, stops=frozen_activity, reason=reason)
             else:
                 freeze = lifecycle.freeze(
                     person.organisation,
                     by=person,
-                    stops=options["stops"],
+                    stops=frozen_activity,
                     scope=target.scope,
                     service=target.service,
                     environment=target.environment,
