@@ -54,7 +54,7 @@ def _render_incident(key: str, audience: str, *, oldest_first: bool) -> str:
     if visible_incident.merged_into_id:
         notice = {
             "incident": visible_incident,
-            "target": f"situation-{key}",
+            "target": f"situation-{key}",  # the ID of the page element that the notice replaces
             "url": visible_incident.get_absolute_url(),
         }
         return render_to_string("incidents/_merged.html", notice)

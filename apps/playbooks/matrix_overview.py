@@ -74,23 +74,22 @@ def get_search_text(row: MatrixRow) -> str:
 
 
 def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -> dict[MatrixRow, str]:
-    """Return who must approve each row's recommendation.
+    """Describe who must approve the rollback that each row of the decision matrix recommends.
 
-    Only rows that recommend running their own playbook (`Recommendation.THIS`) have approvers. The others recommend a
-    fix, which is approved when it is deployed.
+    `Recommendation.THIS` means "roll back with this row's playbook". The other rows get an empty description: they
+    recommend a fix, which is approved when it is deployed.
     """
-    procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
+    playbooks = {playbook.slug: playbook for playbook in list_procedures(organisation.pk)}
     rollback_rows = [row for row in rows if row.rule.choose == Recommendation.THIS]
     situations = []
     for row in rollback_rows:
-        procedure = procedures[row.slug]
-        situation = Situation("rollback.start", row.rule.severity, row.slug, impacts=procedure.impacts())
-        situations.append((situation, procedure.get_policy(row.rule.severity)))
+        playbook = playbooks[row.slug]
+        situation = Situation("rollback.start", row.rule.severity, row.slug, impacts=playbook.impacts())
+        situations.append((situation, playbook.get_policy(row.rule.severity)))
 
     role_labels = get_role_names(organisation.pk)
     policy_decisions = evaluate_situations(organisation.pk, situations)
-    descriptions = {
-        row: describe_requirement(policy_decision.required_approvers, role_labels)
-        for row, policy_decision in zip(rollback_rows, policy_decisions, strict=True)
-    }
-    return {row: descriptions.get(row, "") for row in rows}
+    descriptions = dict.fromkeys(rows, "")
+    for row, decision in zip(rollback_rows, policy_decisions, strict=True):
+        descriptions[row] = describe_requirement(decision.required_approvers, role_labels)
+    return descriptions

@@ -55,14 +55,16 @@ class EffectSummary:
 
     @property
     def facts(self) -> list[EffectFact]:
-        """The entries of the one-line summary in pages and messages."""
-        running_facts = [
-            EffectFact("still running", format_steps([request.position]), request.until)
-            for request in self.in_flight
-            if request.until
-        ]
-        # An in-flight request has no deadline while its outcome is being reconciled.
-        reconciling = [request.position for request in self.in_flight if not request.until]
+        """The step numbers grouped by outcome, such as "completed" or "skipped", for a one-line summary."""
+        running_facts = []
+        reconciling = []
+        for request in self.in_flight:
+            deadline = request.until
+            if deadline:
+                running_facts.append(EffectFact("still running", format_steps([request.position]), deadline))
+            else:  # the portal is checking with the provider whether the request took effect
+                reconciling.append(request.position)
+
         groups = (
             ("sent, not yet verified", self.unverified),
             ("partially completed", self.partially_applied),
@@ -95,7 +97,7 @@ def summarise_effects(steps: Iterable[Step]) -> EffectSummary:
             continue
         group = _classify_step(step, attempts)
         positions_by_group[group].append(step.position)
-        if group == "applied" and step.state != StepState.SUCCEEDED:
+        if group == "applied" and step.state != StepState.SUCCEEDED:  # a step succeeds once its change is verified
             unverified.append(step.position)
     return EffectSummary(in_flight=in_flight, unverified=unverified, **positions_by_group)
 
@@ -129,7 +131,7 @@ def _get_deadline(attempt: Attempt) -> datetime | None:
 
 
 def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
-    """Return the `EffectSummary` group for a step that has no request in flight."""
+    """Return the outcome of a step with no request in flight. `attempts` are its requests to apply the change."""
     if step.state == StepState.SKIPPED:
         return "skipped"
     if step.compensated:
@@ -139,10 +141,11 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
         return "undo_unverified"
     if step.state == StepState.SUCCEEDED or step.applied_at:
         return "applied"
-    # A part is one item that the step changes, such as a flag. CONFLICT means that a request's outcome is unknown.
+
+    # A step may change several parts, such as feature flags, and each part has its own attempts.
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
-    conflicting_parts = {attempt.part for attempt in attempts if attempt.state == AttemptState.CONFLICT}
-    if any(part not in applied_parts for part in conflicting_parts):
+    parts_with_unknown_outcome = {attempt.part for attempt in attempts if attempt.state == AttemptState.CONFLICT}
+    if any(part not in applied_parts for part in parts_with_unknown_outcome):
         return "unclear"
     if applied_parts or any(attempt.is_partial for attempt in attempts):
         return "partially_applied"
@@ -193,9 +196,9 @@ ATTEMPT_DISPLAY_STATES: dict[str, str] = {
 
 
 def list_part_results(step: Step, spec: StepSpec) -> list[dict[str, str]]:
-    """Return a result line per item that the step changes, such as a flag, or [] for a single item or no attempts.
+    """Return a result line for each part of a multi-part step, such as each feature flag that it changes.
 
-    The keys match the verification lines in `parts/_step_row.html`. The step's attempts should be prefetched.
+    Return nothing if the step has a single part or has sent no request. The step's attempts should be prefetched.
     """
     parts = [part for part in spec.get("parts", []) if part]
     latest_attempts = _get_latest_attempts_by_part(step)
@@ -211,7 +214,7 @@ def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
 
 
 def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
-    """Return the result line for one item that a step changes, such as a flag. "fact" is the line's label."""
+    """Return the display state, label ("fact") and text for one target of a step, such as a feature flag."""
     if attempt is None:
         return {"state": "pending", "fact": part, "text": "no request sent"}
     if attempt.state in APPLIED_STATES:

@@ -118,6 +118,7 @@ def register(portal: PortalClient, args: Namespace) -> Deployment:
         "playbook": args.playbook,
     }
     try:
+        # An empty list is sent, because "no migrations" differs from not reporting them.
         deployment: Deployment = portal.post("/deployments", body, keep_empty=["migrations"])
     except RejectedError as error:
         if error.code != "already_there":
@@ -126,7 +127,8 @@ def register(portal: PortalClient, args: Namespace) -> Deployment:
         if existing is None:
             raise
         deployment = existing
-    # The portal keeps the values of an earlier registration, so success alone does not mean that these were stored.
+
+    # Registering a deployment again does not overwrite it, so check that it has the requested values.
     if migrations is not None and not _has_migrations(deployment, migrations):
         raise _build_conflict(deployment, "already has a different migration report, which cannot be replaced.")
     if args.good and not deployment["good"]:

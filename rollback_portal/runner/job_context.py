@@ -30,38 +30,38 @@ class RunningJob:
     def run(
         self, argv: Sequence[str], directory: str, environment: Mapping[str, str], *, capture: bool = False
     ) -> JobResult:
-        """Run a process and stream its masked output, unless the job is already stopped or out of time.
+        """Run a process and stream its output to the job's log, with secrets masked.
 
         With `capture`, only stderr is streamed, and stdout is returned unmasked in `data["stdout"]`.
         """
-        output_filter = self.masker.create_filter()
-        excerpt = OutputExcerpt()  # this process's output, for its result; `self.output` covers the whole job
-        captured = bytearray()
+        secret_filter = self.masker.create_filter()
+        process_log = OutputExcerpt()  # `self.output` is the log of the whole job
+        stdout = bytearray()
 
-        def add_text(text: str) -> None:
-            excerpt.append(text)
+        def write_to_logs(text: str) -> None:
+            process_log.append(text)
             self.output.append(text)
 
-        def stream_chunk(chunk: bytes) -> None:
-            add_text(output_filter.feed(chunk))
+        def mask_and_log(chunk: bytes) -> None:
+            write_to_logs(secret_filter.feed(chunk))
 
         def get_stop_reason() -> str:
-            return CAPTURE_LIMIT_REASON if len(captured) > MAX_CAPTURED_BYTES else self.get_stop_reason()
+            return CAPTURE_LIMIT_REASON if len(stdout) > MAX_CAPTURED_BYTES else self.get_stop_reason()
 
-        on_stdout: processes.OutputHandler = captured.extend if capture else stream_chunk
-        on_stderr = stream_chunk if capture else None  # None merges it into stdout
+        on_stdout: processes.OutputHandler = stdout.extend if capture else mask_and_log
+        on_stderr = mask_and_log if capture else None  # None merges it into stdout
         result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr)
 
-        was_cut_off = result.exit_code is None  # the process did not exit by itself
-        remaining_text = output_filter.finish(was_cut_off=was_cut_off)
-        add_text(remaining_text)
-        if not excerpt.is_at_line_start:
+        buffered_text = secret_filter.finish(was_cut_off=result.exit_code is None)
+        write_to_logs(buffered_text)
+        if not process_log.is_at_line_start:
             self.output.append("\n")  # so that the next process's output starts on its own line
-        if len(captured) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped
+
+        if len(stdout) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped
             result = _build_stopped_result(CAPTURE_LIMIT_REASON)
-            captured.clear()
-        data = {"stdout": captured.decode(errors="replace")} if capture else {}
-        return replace(result, output=excerpt.as_text(), data=data)
+            stdout.clear()
+        data = {"stdout": stdout.decode(errors="replace")} if capture else {}
+        return replace(result, output=process_log.as_text(), data=data)
 
     def log(self, line: str) -> None:
         """Add a line to the job's output."""

@@ -55,11 +55,15 @@ class HostReport:
     error_category: ErrorCategory | None = None  # of the failed query
 
     def find(self, deployment: Deployment) -> HostedDeployment | None:
-        """Return the provider's entry for a deployment. An immutable ID takes precedence over the reference."""
-        hosted = self.deployments.get(deployment.reference)
-        entry_lacks_id = hosted is not None and not hosted.immutable_id
-        if not deployment.immutable_id or entry_lacks_id:
-            return hosted
+        """Return the provider's entry for a deployment.
+
+        Providers can reuse a reference, so it is trusted only if either side lacks an immutable ID.
+        """
+        reference_match = self.deployments.get(deployment.reference)
+        if not deployment.immutable_id:
+            return reference_match
+        if reference_match is not None and not reference_match.immutable_id:
+            return reference_match
         for entry in self.deployments.values():
             if entry.immutable_id == deployment.immutable_id:
                 return entry
@@ -190,12 +194,16 @@ def _finish_fetch(cache_key: str, future: Future[HostReport]) -> bool:
 
 
 def _query_provider(provider_slug: str, access: ConnectionConfig, *, with_deployments: bool = True) -> HostReport:
-    """Query the provider for its live release, pin and deployments. A ProviderError becomes the report's `problem`."""
+    """Ask the hosting provider what is live, what is deployed, and whether production is pinned to a release.
+
+    A ProviderError is returned as the report's `problem`.
+    """
     hosting = get_provider(provider_slug)
     requested_at = timezone.now()
     assert isinstance(hosting, SupportsHosting)
     try:
-        deployments = hosting.deployments(access) if with_deployments else HostedDeployments((), is_complete=False)
+        history = hosting.deployments(access) if with_deployments else HostedDeployments((), is_complete=False)
+        # Some providers can answer both questions with one request.
         live_and_pinned = hosting.live_and_pinned(access) if isinstance(hosting, SupportsLiveAndPinned) else None
         if live_and_pinned:
             live, pinned = live_and_pinned
@@ -205,16 +213,16 @@ def _query_provider(provider_slug: str, access: ConnectionConfig, *, with_deploy
     except ProviderError as error:
         return HostReport(hosting.name, timezone.now(), problem=str(error), error_category=error.category)
 
-    # Prefer the list that was read together with the live release, because their references are consistent.
-    listed = live.deployments or deployments.deployments
-    by_reference = {reference: deployment for deployment in listed for reference in deployment.references}
+    # A provider that reuses references returns its deployments with the live release, as one consistent snapshot.
+    deployments = live.deployments or history.deployments
+    by_reference = {reference: deployment for deployment in deployments for reference in deployment.references}
     return HostReport(
         hosting.name,
         timezone.now(),
         deployments=by_reference,
         live=live,
         pinned=pinned,
-        is_complete=deployments.is_complete,
+        is_complete=history.is_complete,
         requested_at=requested_at,
         min_poll_seconds=hosting.min_poll_seconds,
     )

@@ -84,23 +84,27 @@ def find_origin_lines(lines: tuple[str, ...]) -> range:
     return range(first_line, first_line + 2) if first_line else range(0)
 
 
+def _render_unedited_lines(definition: Definition, text: str, origin: str) -> set[str]:
+    """Return the lines of a fresh Markdown export. The definition has no connections, so they come from `text`."""
+    connections_block = CONNECTIONS_RE.search(text)
+    connections = load_connections(connections_block[1]) if connections_block else []
+    markdown = to_markdown(definition, origin=origin, connections=connections)
+    return {line.strip() for line in markdown.split("\n")}
+
+
 def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, report: LineReport) -> tuple[str, ...]:
     """Flag the lines of an exported playbook that were edited by hand, and return a message per deleted step.
 
     `definition` comes from the document's embedded YAML, and `text` is `lines` joined.
     """
-    # Render the export again for comparison. The YAML lacks the footer's origin note and the provider connections,
-    # so both are read from the document.
-    origin_text = ""
+    # The footer names the playbook and its origin: the number and status of the exported revision.
+    origin = ""
     footer_line = None
     if footer := ORIGIN_RE.search(text):
-        printed_slug, origin_text = footer.groups(default="")
-        if printed_slug == definition.slug:
+        footer_slug, origin = footer.groups(default="")
+        if footer_slug == definition.slug:
             footer_line = footer.group()  # never flagged, because earlier versions worded the footer differently
-    connections_block = CONNECTIONS_RE.search(text)
-    connections = load_connections(connections_block[1]) if connections_block else []
-    expected = to_markdown(definition, origin=origin_text, connections=connections)
-    expected_lines = {line.strip() for line in expected.split("\n")}
+    expected_lines = _render_unedited_lines(definition, text, origin)
 
     for line_number, line in enumerate(lines, start=1):
         if line.strip() in expected_lines or line == footer_line:

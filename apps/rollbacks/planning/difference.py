@@ -72,6 +72,7 @@ def _index_steps(plan: PlanDocument) -> dict[int, dict[str, object]]:
 def _describe_step_change(
     position: int, old_step: dict[str, object] | None, new_step: dict[str, object] | None
 ) -> Iterator[dict[str, str]]:
+    """Yield a headline ("fact") and a detail ("text") if the step was added, removed or changed."""
     if old_step is None and new_step is not None:
         yield {"fact": f"Step {position} added:", "text": str(new_step["name"])}
     elif new_step is None and old_step is not None:

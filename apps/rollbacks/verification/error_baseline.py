@@ -24,7 +24,10 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     """
     check_result = run_check(run.environment, check)
     release = run.previous if run.kind == "rollback" else None  # the release that is being rolled back
-    if check_result.ok or check_result.failing_percent is None or release is None:
+    if release is None:
+        return check_result
+    measured_percent = check_result.failing_percent
+    if check_result.ok or measured_percent is None:
         return check_result
 
     baseline_percent = _get_baseline_error_rate(run, _get_rollout_start(release))
@@ -33,7 +36,7 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     threshold_percent = check["failing_percent"]
     if baseline_percent <= threshold_percent:  # the check would have passed before the release
         return check_result
-    is_worse_than_before = check_result.failing_percent > baseline_percent * NOISE_FACTOR
+    is_worse_than_before = measured_percent > baseline_percent * NOISE_FACTOR
     if is_worse_than_before:
         return check_result
 

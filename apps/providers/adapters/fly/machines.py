@@ -85,7 +85,8 @@ class Machine:
     @property
     def has_failed(self) -> bool:
         """Whether it could not start, or is stopped because its process crashed."""
-        exit_event = dig(self.payload, "events", 0, "request", "exit_event") or {}
+        latest_event = dig(self.payload, "events", 0)
+        exit_event = dig(latest_event, "request", "exit_event") or {}
         exited_abnormally = bool(exit_event.get("exit_code") or exit_event.get("oom_killed"))
         has_crashed = exited_abnormally and not exit_event.get("requested_stop")
         if self.payload["state"] == "stopped":

@@ -163,7 +163,9 @@ def list_ambient_credentials(access: ConnectionConfig) -> tuple[Account, ...]:
 
 
 def _build_cloud_config(access: ConnectionConfig, credentials: CloudCredentials) -> ConnectionConfig:
-    service, values = credentials.service, credentials.values
+    """Return a copy of the cluster's connection that calls its cloud service (EKS, GKE or AKS) instead."""
+    service = credentials.service
+    values = credentials.values
     return replace(
         access,
         settings={spec.name: values.get(spec.name, "") for spec in service.settings},

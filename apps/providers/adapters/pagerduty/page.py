@@ -102,8 +102,9 @@ def _create_incident(access: ConnectionConfig, call: ActionCall, attempt: Attemp
         return ambiguous_outcome(
             f"PagerDuty returned 400. Could not determine whether the incident already exists: {error}", response
         )
+    # A user-supplied key can be reused, so a resolved incident with that key belongs to an earlier page.
     if call.parameters.get("key") and dig(existing_incident, "status") == RESOLVED:
-        existing_incident = None  # from an earlier use of the user-supplied key
+        existing_incident = None
     return outcomes.classify_incident_creation(
         response, REST_API.extract_error_text(access, response), incident_key, existing_incident
     )

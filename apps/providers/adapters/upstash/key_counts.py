@@ -47,15 +47,13 @@ def check_key_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     count_text = str(count) if is_complete else f"at least {count}"
     text = f"Found {count_text} {subject}; expected {_describe_bounds(minimum, maximum)}."
 
-    too_many = maximum is not None and count > maximum
-    enough = minimum is None or count >= minimum
-    # A partial count is a lower bound: it can only prove "too many", or "enough" when there is no maximum.
-    is_proven_enough = enough and maximum is None
-    is_conclusive = is_complete or too_many or is_proven_enough
-    if not is_conclusive:
+    if maximum is not None and count > maximum:
+        return CheckResult.from_message(False, text)
+    meets_minimum = minimum is None or count >= minimum
+    uncounted_keys_matter = maximum is not None or not meets_minimum  # more keys could change the result
+    if not is_complete and uncounted_keys_matter:
         return unknown_result(f"{text} The count timed out before finishing.")
-    passed = enough and not too_many
-    return CheckResult.from_message(passed, text)
+    return CheckResult.from_message(meets_minimum, text)
 
 
 def _describe_bounds(minimum: float | None, maximum: float | None) -> str:

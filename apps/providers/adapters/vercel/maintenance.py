@@ -72,15 +72,18 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     rules = routing_rules.fetch_rules(access)
     current_page = get_redirect_target(rules.live)
     text = _describe_mode(current_page)
-    if current_page != get_target_page(call) and _has_unrelated_draft_changes(rules):
+    needs_change = current_page != get_target_page(call)
+    if needs_change and _has_unrelated_draft_changes(rules):
         text += " Vercel has other unpublished routing changes. Publish or discard them first."
     state = ObservedState.DESIRED if _matches_call(rules.live, call) else ObservedState.OTHER
-    # A change of `identity` since planning is reported as drift. When turning maintenance off, use a constant, because
-    # an earlier step of the same plan may have turned it on.
-    identity = {"maintenance": current_page} if call.action == MAINTENANCE_ON.name else {"rule": RULE_NAME}
-    # An undo restores these: the page that visitors are redirected to, and the paths that are exempt.
-    readings = {"visitors": current_page, "let through": _parse_exempt_paths(rules.live)}
-    return Observation(state, text, identity, readings, datetime.now(UTC))
+
+    # A change to these values between planning and execution is reported as drift.
+    if call.action == MAINTENANCE_ON.name:
+        drift_values = {"maintenance": current_page}
+    else:
+        drift_values = {"rule": RULE_NAME}  # constant, because an earlier step may turn maintenance mode on
+    values_for_undo = {"visitors": current_page, "let through": _parse_exempt_paths(rules.live)}
+    return Observation(state, text, identity=drift_values, readings=values_for_undo, as_of=datetime.now(UTC))
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -104,9 +107,9 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         if isinstance(stage_result, Outcome):  # staging failed
             return stage_result
         draft_id = stage_result
+    message_if_publish_fails = "The rule is saved as a draft and does not affect visitors until it is published."
     return continue_after_change(
-        "The rule is saved as a draft and does not affect visitors until it is published.",
-        lambda: _publish_draft(access, attempt, draft_id, target_page),
+        message_if_publish_fails, lambda: _publish_draft(access, attempt, draft_id, target_page)
     )
 
 

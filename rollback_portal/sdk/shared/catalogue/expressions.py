@@ -33,8 +33,8 @@ _VALUE_LIST_RE = re.compile(r"(?:_|[a-z_][a-z0-9_]*+|VALUE) = ANY ARRAY\[_(?:, _
 
 
 def is_null_for_null_input(expression: str) -> bool:
-    """Return True if a check uses only functions and keywords that propagate NULL, so it passes for NULL columns."""
-    unquoted_text = _QUOTED_RE.sub("_", expression)
+    """Return True if an SQL CHECK expression uses only strict operations: those that return NULL for NULL input."""
+    unquoted_text = _QUOTED_RE.sub("_", expression)  # so that quoted text is not mistaken for SQL syntax
     has_strict_calls = all(name in STRICT_FUNCTIONS for name in _CALL_RE.findall(unquoted_text))
     has_strict_keywords = all(keyword in STRICT_KEYWORDS for keyword in _KEYWORD_RE.findall(unquoted_text))
     return has_strict_calls and has_strict_keywords
@@ -47,7 +47,7 @@ def has_null_alternative(expression: str, null_columns: Collection[str]) -> bool
 
 
 def accepts_integer(expression: str, value: int) -> bool:
-    """Return True if a check compares its column with an integer, and `value` passes."""
+    """Return True if an SQL CHECK expression has a form such as `quantity > 0`, and `value` satisfies it."""
     match = _INTEGER_COMPARISON_RE.fullmatch(expression)
     if match is None:
         return False
