@@ -86,10 +86,9 @@ class Overview:
 def build_overview(
     organisation_id: UUID, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
 ) -> Overview:
-    """Return the visible part of an organisation's overview.
+    """Return the dashboard data that `visibility` allows. Incident cards suggest next steps for `person`, if given.
 
-    Next steps are personalised for `person`, or generic if it is None. Production data is loaded lazily, because most
-    events only affect other parts of an open page.
+    Environment data is loaded lazily, because most live updates of the page do not render it.
     """
     incidents = filter_by_visibility(
         Incident.objects.filter(organisation_id=organisation_id).with_related(), visibility

@@ -53,12 +53,9 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
     commits = [term for term in query.terms if COMMIT_RE.fullmatch(term)]
     versions = _list_version_spellings(query.text)
 
-    columns: list[str | Left] = [*TEXT_COLUMNS]
-    columns += [Left("commit", len(commit)) for commit in commits]  # a commit matches only by its prefix
-    # Allow queries such as "api 1.2.0". A service name alone must not match, as it would list all of its releases.
-    if versions or commits:
-        columns += ["service__slug", "service__name", "environment__name"]
+    columns = _list_search_columns(versions, commits)
 
+    # To bound the cost, search only the recent releases and those whose version or commit matches by prefix.
     recent_ids, *prefix_match_ids = _iter_candidate_ids(visible, versions, commits)
     candidate_ids = recent_ids.union(*prefix_match_ids, all=True)
     exact_versions_first = Case(When(version__in=versions, then=0), default=1)
@@ -71,8 +68,18 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
     return [_build_release_result(release) for release in releases[:limit]]
 
 
+def _list_search_columns(versions: list[str], commits: list[str]) -> list[str | Left]:
+    """Return the columns to search, given the query's words that look like versions or commit hashes."""
+    columns: list[str | Left] = [*TEXT_COLUMNS]
+    columns += [Left("commit", len(commit)) for commit in commits]  # a commit matches only by its prefix
+    # Allow queries such as "api 1.2.0". A service name alone must not match, as it would list all of its releases.
+    if versions or commits:
+        columns += ["service__slug", "service__name", "environment__name"]
+    return columns
+
+
 def _list_version_spellings(text: str) -> list[str]:
-    """Return the spellings of the first few words that contain a digit, and so may be versions."""
+    """Return the variants (such as "1.2" and "v1.2") of the first few words that have a digit and may be versions."""
     words_with_digits = [word for word in text.split() if any(char.isdecimal() for char in word)]
     spellings: set[str] = set()
     for word in words_with_digits[:MAX_VERSION_WORDS]:
@@ -84,15 +91,13 @@ def _list_version_spellings(text: str) -> list[str]:
 def _iter_candidate_ids(
     releases: QuerySet[Deployment], versions: list[str], commits: list[str]
 ) -> Iterator[QuerySet[Deployment, Mapping[str, object]]]:
-    """Yield bounded ID queries: the recent releases, then prefix matches for each version and for the first commit.
-
-    Prefixes are ranges because, under row-level security, Postgres uses an index only for leakproof operators. LIKE and
-    the full-text operators are not leakproof.
-    """
+    """Yield bounded ID queries: the recent releases, then prefix matches for each version and for the first commit."""
     yield releases.order_by("-deployed_at").values("pk")[:MAX_RECENT_RELEASES]
     prefixes_by_column = {"version": versions, "commit": commits[:1]}
     for column, prefixes in prefixes_by_column.items():
         for prefix in prefixes:
+            # This range in byte order ("C") is equivalent to `startswith`. Under row-level security, LIKE and full-text
+            # search cannot use an index, because they are not leakproof.
             matches = releases.alias(key=Collate(column, "C")).filter(key__gte=prefix, key__lt=prefix + LAST_CHARACTER)
             yield matches.order_by("key").values("pk")[:MAX_PREFIX_MATCHES]
 

@@ -70,7 +70,7 @@ def _format_date_prefix(local: datetime, now: datetime) -> str:
 
 def render_timestamp(timestamp: datetime | None, style: str = "time") -> SafeString | str:
     """Render a timestamp in the viewer's time zone, or a dash if absent. The browser keeps its age updated."""
-    if timestamp is None or timestamp == "":
+    if timestamp is None or timestamp == "":  # a missing template variable is ""
         return "–"
     text = format_timestamp(timestamp, style, timezone.now())
     return format_html(
@@ -83,7 +83,7 @@ def countdown(until: datetime | None, style: str = "clock", then: datetime | Non
 
     `then` is an optional second deadline, which the browser counts down to once `until` has passed.
     """
-    if until is None or until == "":
+    if until is None or until == "":  # a missing template variable is ""
         return "–"
     remaining = max(until - timezone.now(), timedelta(0))
     text = formatting.duration(remaining) if style == "duration" else formatting.format_clock(remaining)
@@ -103,7 +103,7 @@ def render_then_attribute(timestamp: datetime | None) -> SafeString | str:
 
 def elapsed(since: datetime | None, until: datetime | None = None) -> SafeString | str:
     """Render an elapsed duration, which updates live while `until` is absent."""
-    if since is None or since == "":
+    if since is None or since == "":  # a missing template variable is ""
         return "–"
     if until:
         return formatting.duration(until - since)

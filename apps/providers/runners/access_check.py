@@ -27,7 +27,8 @@ def is_outdated(inventory: Mapping[str, Mapping[str, Any]]) -> bool:
 
 
 def check_access(provider: Provider, config: ConnectionConfig, status: RunnerStatus) -> list[Finding]:
-    """Test the runner's state directory and, for a hosting connection, its target. The runner must be online."""
+    """Ask an online runner to test its access to its state directory and to the connection's deployment target."""
+    # `inventory` is the runner's report of its configured targets, grouped by the kind of job (`runner_kind`).
     if provider.runner_kind is None or not status.inventory:
         return []
     if is_outdated(status.inventory):

@@ -172,7 +172,7 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         cause = attempts[-1].cause
 
     changes = _list_changes(plan, steps)
-    if kind == StopKind.MANUAL:  # it is still to be done, so it has no outcome yet
+    if kind == StopKind.MANUAL:  # the run awaits a manual step, which has changed nothing yet
         changes = [change for change in changes if change.position != step.position]
     error = _describe_error(rollback, step, kind, cause, attempts)
     return FailureSummary(
@@ -210,7 +210,11 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.MANUAL
     if step.state not in STUCK_STEP_STATES:  # neither failed nor unknown, so the step itself has no problem
         return StopKind.INTERRUPTED
+    return _classify_stuck_step(plan, step)
 
+
+def _classify_stuck_step(plan: PlanDocument, step: Step) -> StopKind:
+    """Classify a step whose state is failed or unknown by how far its requests to the provider got."""
     is_attempted_action = step.kind == "action" and has_run(step)
     if not is_attempted_action:  # BLOCKED: no request was sent, or a check could not be run
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
@@ -236,9 +240,9 @@ def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
 
 
 def _list_failed_attempts(step: Step, kind: str) -> list[Attempt]:
-    """Return the attempts of this kind for the last request that the step tried, or [] if that succeeded in the end.
+    """Return every attempt at the step's most recent request of this kind, or [] if that request finally succeeded.
 
-    A step makes a separate request for each of its parts, such as each flag.
+    A step can make several requests, such as one per feature flag. `Attempt.part` tells them apart.
     """
     attempts = sorted(
         (attempt for attempt in step.attempts.all() if attempt.kind == kind),
@@ -252,11 +256,12 @@ def _list_failed_attempts(step: Step, kind: str) -> list[Attempt]:
 def _describe_error(
     rollback: Rollback, step: Step, kind: StopKind, cause: Cause | None, attempts: Sequence[Attempt]
 ) -> str:
-    """Describe the provider's response. If no provider error stopped the step, quote the engine's reason."""
+    """Describe the provider error (`cause`) that stopped the step, or the recorded reason. "" if nothing failed."""
     if cause:
         return _describe_cause(cause, attempts)
     was_cancelled_without_error = kind == StopKind.CANCELLED and step.state not in STUCK_STEP_STATES
-    if kind == StopKind.MANUAL or was_cancelled_without_error:
+    is_awaiting_person = kind == StopKind.MANUAL
+    if is_awaiting_person or was_cancelled_without_error:
         return ""
     if rollback.state == RollbackState.NEEDS_OPERATOR:
         return rollback.reason
@@ -273,15 +278,17 @@ def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
         return causes.describe(shortened)
     if cause["status"] is None and not quote:  # the provider said nothing, so quote the attempt's own message
         last_message = Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)
-        described_count = 1
         text = f"Last attempt: {last_message}"
+        text_covers_all_attempts = False
     else:
         last_group = group_attempts(attempts)[-1]  # the final attempts that all failed in the same way
-        described_count = len(last_group.attempts)
-        text = causes.describe(shortened, described_count)
+        repeat_count = len(last_group.attempts)
+        text = causes.describe(shortened, repeat_count)
+        text_covers_all_attempts = repeat_count == len(attempts)
+
     if len(attempts) == 1:
         return f"{text} One attempt was made."
-    if described_count == len(attempts):  # the text already has the total
+    if text_covers_all_attempts:
         return text
     return f"{text} {len(attempts)} attempts were made in total."
 

@@ -323,6 +323,7 @@ class Heartbeat:
 
     def ensure_lease(self, seconds: float) -> None:
         """Renew the lease unless it lasts for another `seconds` or was only just renewed. Raises `LeaseLostError`."""
+        # A lease with over 5/6 of its term left counts as just renewed, so renewing it again would gain little.
         nearly_full_lease_seconds = settings.ENGINE_LEASE_SECONDS * 5 / 6
         if self.covers(min(seconds, nearly_full_lease_seconds)):
             return
@@ -340,7 +341,7 @@ class Heartbeat:
         """Renew the lease at each heartbeat until stopped, the current phase is overdue, or the lease is lost."""
         while not self.stop_event.wait(settings.ENGINE_HEARTBEAT_SECONDS):
             started_at = time.monotonic()
-            if started_at > self.deadline:
+            if started_at > self.deadline:  # the worker seems to hang, so let its lease expire
                 return
             try:
                 is_renewed = renew(self.lease)

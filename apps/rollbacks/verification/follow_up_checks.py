@@ -120,14 +120,16 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
     """Run one check on the data after `since`, the time of the run's last change. Call outside a transaction."""
     spec = planned_step.spec
     name = spec["name"]
+    # The stored timeout is the sum of how long the check may keep failing and how long it must then keep passing.
     timeout_seconds = spec["gives_up_seconds"]
     must_pass_for_seconds = spec.get("holds_seconds", 0)
-    grace_period = timedelta(seconds=timeout_seconds - must_pass_for_seconds)  # how long it may keep failing
+    grace_period = timedelta(seconds=timeout_seconds - must_pass_for_seconds)
     if not is_provider_check(planned_step):
         url_result = error_baseline.run_url_check(rollback, spec["check"])
         return CheckSample(name, url_result.ok, url_result.message, grace_period)
     try:
         access = planned_step.get_read_access(rollback)
+        # Only row count checks use a baseline, and follow-up checks do not record one.
         provider_result = run_provider_check(planned_step, access, baseline={}, since=since)
     except ObjectDoesNotExist:
         message = "The connection for this check no longer exists."
@@ -139,10 +141,11 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
 
 @transaction.atomic
 def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) -> None:
-    """Store the results, unless another worker has claimed the stage in the meantime."""
+    """Store a follow-up stage's check results, then finish the stage or schedule its next poll."""
     stage = FollowUpStage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
-    # A claim sets the state to ASKING (checks in progress), and is identified by its `wake_at`.
-    if stage.wake_at != claimed_stage.wake_at or stage.state != StageState.ASKING:
+    is_claimed_by_other_worker = stage.wake_at != claimed_stage.wake_at  # each claim sets a new `wake_at`
+    is_polling = stage.state == StageState.ASKING
+    if is_claimed_by_other_worker or not is_polling:
         return
     now = database_now()
     if claimed_stage.rollback.environment.archived_at:
@@ -236,10 +239,9 @@ def evaluate_stage(
     begins_at: datetime,
     ends_at: datetime,
 ) -> StageEvaluation:
-    """Evaluate a stage, a period of repeated checks after a rollback, given the latest sample of each check.
+    """Decide whether a stage (a period of repeated checks after a rollback) has a result or keeps polling (ASKING).
 
-    It fails as soon as a check has failed for its whole grace period. It passes only if all checks pass at its end, and
-    is unknown if one is unreadable then. Until it is decided, its state is ASKING, which means "keep polling".
+    It fails once any check has failed for its whole grace period, and passes if all checks pass at its end.
     """
     statuses = {sample.name: _update_status(sample, previous.get(sample.name), now) for sample in samples}
     timed_out = []
@@ -254,16 +256,21 @@ def evaluate_stage(
         # A failing check is polled for its whole grace period, even beyond the end of the stage.
         return StageEvaluation(StageState.ASKING, statuses, next_check_at=now + RECHECK_INTERVAL)
     if now < ends_at:
-        interval = RECHECK_INTERVAL
-        if all(sample.passed for sample in samples):
-            even_interval = (ends_at - begins_at) / POLLS_PER_STAGE
-            interval = min(max(even_interval, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
+        interval = _get_poll_interval(samples, stage_duration=ends_at - begins_at)
         return StageEvaluation(StageState.ASKING, statuses, next_check_at=min(now + interval, ends_at))
 
     unreadable = [sample for sample in samples if sample.passed is None]
     if unreadable:
         return StageEvaluation(StageState.UNKNOWN, statuses, _format_samples(unreadable))
     return StageEvaluation(StageState.PASSED, statuses)
+
+
+def _get_poll_interval(samples: Sequence[CheckSample], stage_duration: timedelta) -> timedelta:
+    """Spread the polls evenly over the stage while all checks pass, and otherwise check again soon."""
+    if not all(sample.passed for sample in samples):
+        return RECHECK_INTERVAL
+    even_interval = stage_duration / POLLS_PER_STAGE
+    return min(max(even_interval, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
 
 
 def _update_status(sample: CheckSample, previous: CheckStatus | None, now: datetime) -> CheckStatus:

@@ -107,9 +107,9 @@ class RunnerHostingProvider(BaseHostingProvider):
         ]
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
-        """Check that the runner is online, has the target and can read its releases."""
+        """Check that the runner is online, knows the configured deployment target and can read its releases."""
         try:
-            runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))
+            runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))  # raises if it is unknown
             status = self._fetch_status(access)
         except ProviderError as error:
             return [Finding.from_error(error, "target")]
@@ -117,10 +117,12 @@ class RunnerHostingProvider(BaseHostingProvider):
         findings = [Finding("ok" if is_healthy else "warning", status.summary, code="live")]
         if status.pin:  # new deployments are blocked on the server
             findings.append(Finding("warning", status.pin.reason, code="hold"))
-        targets = [release for release in status.deployments if release.ready and release.reference != status.current]
-        target_count = str(len(targets)) if targets else "none yet"
-        message = f"Other releases available as rollback targets: {target_count}."
-        findings.append(Finding("ok" if targets else "warning", message, code="targets"))
+        candidates = [
+            release for release in status.deployments if release.ready and release.reference != status.current
+        ]
+        count_text = str(len(candidates)) if candidates else "none yet"
+        message = f"Other releases available as rollback targets: {count_text}."
+        findings.append(Finding("ok" if candidates else "warning", message, code="targets"))
         return findings
 
     def get_handler(self, action: str) -> ActionHandler:
@@ -157,14 +159,14 @@ class RunnerHostingProvider(BaseHostingProvider):
         status = self._fetch_status(access)
         reference = status.resolve(call.parameters["deployment"])
         is_live_and_healthy = status.current == reference and not status.problem
-        # A rollback leaves a hold on the server that blocks the newer release. Promoting it must also lift that hold.
-        must_lift_hold = call.action == PROMOTE.name and status.blocked_release == reference
-        is_desired = is_live_and_healthy and not must_lift_hold
+        # A rollback pins the server, which blocks the newer release. Promoting that release must also remove the pin.
+        is_promotion_blocked = call.action == PROMOTE.name and status.blocked_release == reference
+        is_desired = is_live_and_healthy and not is_promotion_blocked
         state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
         return Observation(state, status.summary, {"live": status.current}, as_of=datetime.now(UTC))
 
     def _observe_drain(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-        """Report whether the call's release is drained. That is the desired state, reached once another one runs."""
+        """Report DESIRED if the call's release is drained, meaning that a different release is now running."""
         status = self._fetch_status(access)
         if not status.current:
             return Observation(ObservedState.UNREADABLE, status.summary)
@@ -242,14 +244,15 @@ class RunnerHostingProvider(BaseHostingProvider):
                 problem=str(data.get("problem") or ""),
                 deployments=deployments,
             )
-            hold = data.get("hold")  # set while the server is pinned to a release
-            if not hold:
+            pin_data = data.get("hold")  # the runner's name for a pin
+            if not pin_data:
                 return status
 
-            blocked_release = sanitise_text(hold["blocked_release"])  # what would run without the pin
-            pending_release = sanitise_text(hold.get("pending_release"))  # pinned, but not running
+            blocked_release = sanitise_text(pin_data["blocked_release"])  # what would run without the pin
+            # Normally the running release is the pinned one. After a failed rollback, the pinned one is still pending.
+            pending_release = sanitise_text(pin_data.get("pending_release"))
             pinned_release = pending_release or status.current
-            pin = ProductionPin(pinned_release, parse_timestamp(hold["since"]), str(hold["reason"]))
+            pin = ProductionPin(pinned_release, parse_timestamp(pin_data["since"]), str(pin_data["reason"]))
             return replace(status, pin=pin, blocked_release=blocked_release, pending_release=pending_release)
         except (KeyError, TypeError, AttributeError):
             raise InvalidResponseError("The runner returned an invalid list of releases.") from None

@@ -77,7 +77,7 @@ def fetch_alarms(access: ConnectionConfig, names: Sequence[str] = ()) -> dict[st
     if names:
         body["AlarmNames"] = names
     response = API.call(access, "DescribeAlarms", body, "The alarms")
-    alarm_lists = [dig(response, f"{alarm_type}s") for alarm_type in ALARM_TYPES]
+    alarm_lists = [dig(response, f"{alarm_type}s") for alarm_type in ALARM_TYPES]  # such as "MetricAlarms"
     if not any(isinstance(alarms, list) for alarms in alarm_lists):
         raise InvalidResponseError("The alarms could not be read: expected a list in CloudWatch's response.")
     return {dig(alarm, "AlarmName"): alarm for alarms in alarm_lists for alarm in alarms or ()}

@@ -36,18 +36,17 @@ class DryRunResult:
 
 
 def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Resource]) -> DryRunResult:
-    """Dry-run applying and deleting the objects, and check access to Helm's records. Raises ProviderError."""
+    """Dry-run the applies and deletes, and check write access to Helm's release Secrets. Raises ProviderError."""
     result = DryRunResult()
     access = cluster.access
-    denied_verbs = [
+    denied_secret_verbs = [
         verb
         for verb in ("create", "patch")
         if not client.is_allowed(access, cluster.release.namespace, verb, group="", resource="secrets")
     ]
-    if denied_verbs:
-        result.forbidden.append(
-            f"The service account cannot {' or '.join(denied_verbs)} Helm's release Secrets. Apply role-for-helm.yaml."
-        )
+    if denied_secret_verbs:
+        verbs = " or ".join(denied_secret_verbs)
+        result.forbidden.append(f"The service account cannot {verbs} Helm's release Secrets. Apply role-for-helm.yaml.")
 
     manager = cluster.find_field_manager([*applies, *deletes])
     for resource in applies:
@@ -55,11 +54,11 @@ def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Re
     for resource in deletes:
         # Send no body: if a DELETE has one, the API server ignores `dryRun` in the query and really deletes the object.
         response = client.send_read(access, cluster.path_of(resource), DRY_RUN, method="DELETE")
-        if response.status != 404:
+        if response.status != 404:  # a missing object needs no deletion
             _record(result, cluster, resource, "delete", response, manager)
 
-    # Add the general advice once, after the last message. The message about Secrets already has its own advice.
-    if result.forbidden and not denied_verbs:
+    # End the list with advice on granting permissions, unless the message about Secrets already gives some.
+    if result.forbidden and not denied_secret_verbs:
         result.forbidden[-1] += f" {PERMISSION_ADVICE}"
     return result
 
@@ -98,11 +97,11 @@ def _record(
     detail = f"The dry run returned {response.status}: “{error_text}”."
     if response.status in (401, 403):
         result.forbidden.append(f"The service account is not allowed to {operation}. {detail}")
+    # A 422 is inconclusive for an object written by Helm 3: the dry run keeps old fields that a real rollback removes.
     elif response.status == 422 and not _has_helm_3_fields(cluster, resource, manager):
         result.invalid.append(f"Cannot {operation}. {detail}")
     else:
-        # A 404 or 400 can mean that a dependency is missing, or that a webhook rejects dry runs. For Helm 3 objects,
-        # the dry run keeps fields that the real request removes, which can cause a 422.
+        # Inconclusive. For example, a 404 or 400 can mean a missing dependency or a webhook that rejects dry runs.
         result.warnings.append(f"Could not verify that a rollback can {operation}. {detail}")
 
 
@@ -111,19 +110,21 @@ def _has_helm_3_fields(cluster: ObjectReader, resource: Resource, manager: str) 
 
 
 def _list_co_owners(resource: Resource, manager: str) -> list[str]:
-    """Return the other field managers that own any of the same fields as Helm's `manager`.
-
-    Even a forced apply takes sole ownership only of the fields whose values it changes.
-    """
+    """Return the other field managers that own any of the same fields as Helm's `manager`, ignoring the metadata."""
     fields_by_manager: dict[str, set[field_ownership.FieldPath]] = {}
     for entry in field_ownership.list_entries(resource):
         owner = str(dig(entry, "manager"))
         fields_by_manager.setdefault(owner, set()).update(field_ownership.get_fields(entry))
     helm_fields = fields_by_manager.pop(manager, set())
 
-    # Only leaf fields outside the metadata count. Each proper prefix of a path is a parent, not a leaf.
-    parents: set[field_ownership.FieldPath] = set()
-    for path in helm_fields:
-        parents.update(path[:length] for length in range(len(path)))
-    leaves = {path for path in helm_fields - parents if path[0] != "f:metadata"}
-    return sorted(name for name, fields in fields_by_manager.items() if fields.intersection(leaves))
+    # Helm's forced apply takes sole ownership only of the fields whose values it changes; the others stay shared.
+    helm_leaves = {path for path in _get_leaf_paths(helm_fields) if path[0] != "f:metadata"}
+    return sorted(name for name, fields in fields_by_manager.items() if fields.intersection(helm_leaves))
+
+
+def _get_leaf_paths(paths: set[field_ownership.FieldPath]) -> set[field_ownership.FieldPath]:
+    """Drop each path that is a prefix of another, such as ("spec",) next to ("spec", "replicas")."""
+    prefixes: set[field_ownership.FieldPath] = set()
+    for path in paths:
+        prefixes.update(path[:length] for length in range(len(path)))
+    return paths - prefixes
