@@ -67,7 +67,7 @@ def retire_demo_accounts() -> RetiredCounts:
 
 
 def _get_demo_people() -> QuerySet[Person]:
-    """Return the active people of demo users in all organisations. Their domains are reserved (RFC 2606)."""
+    """Return the demo users' active memberships in any organisation. No real user has an `.example` address."""
     demo_filter = Q()
     for team in TEAMS:
         demo_filter |= Q(user__email__endswith=f"@{team.slug}.example")

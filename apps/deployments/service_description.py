@@ -100,13 +100,7 @@ def change_service(
         "rto_minutes": None if rto_minutes is None else validation.clean_rto_minutes(rto_minutes),
         "audience": _clean_optional_text(audience, "audience", 200),
     }
-    changed_fields = [
-        field for field, value in new_values.items() if value is not None and value != getattr(service, field)
-    ]
-    changes = [FIELD_LABELS[field].format(previous=getattr(service, field)) for field in changed_fields]
-    for field in changed_fields:
-        setattr(service, field, new_values[field])
-    service.save(update_fields=changed_fields)
+    changes = _update_fields(service, new_values)
 
     if components is not None:
         cleaned_names = validation.clean_string_list(components, "parts")  # the field's legacy name
@@ -121,6 +115,18 @@ def change_service(
     if changes:
         record_event(events.SERVICE_CHANGED, service, by=by, service=service.name, changes="; ".join(changes))
     return service
+
+
+def _update_fields(service: Service, new_values: Mapping[str, object]) -> list[str]:
+    """Save the values that differ, ignoring None. Return a description of each change for the audit log."""
+    changed_fields = [
+        field for field, value in new_values.items() if value is not None and value != getattr(service, field)
+    ]
+    changes = [FIELD_LABELS[field].format(previous=getattr(service, field)) for field in changed_fields]
+    for field in changed_fields:
+        setattr(service, field, new_values[field])
+    service.save(update_fields=changed_fields)
+    return changes
 
 
 FIELD_LABELS = {

@@ -83,7 +83,7 @@ class ComposeTarget:
                 current = self._record(history, state, local_images)
             current_reference = current.reference if current else ""
             hold_report = None
-            if hold.services:
+            if hold.services:  # some services are pinned
                 hold_report = _report_hold(project, hold, history, local_images)
                 if current and not is_switching:
                     # The release that `docker compose up` would start, if it is not the running one.
@@ -111,11 +111,7 @@ class ComposeTarget:
         was_history_empty = not history.releases
         release = history.find(state.image_ids)
         if release is None:
-            # A service's containers all run the same image here, so the first one represents them.
-            container_by_service = {service: containers[0] for service, containers in state.containers.items()}
-            images = history.describe_container_images(container_by_service)
-            created_at = max(container.created_at for container in container_by_service.values())
-            release = history.add(images, created_at, has_served=None)  # unknown until it is seen healthy
+            release = self._add_running_release(history, state)
         if state.problem:
             history.mark_unhealthy(release)
         else:
@@ -124,6 +120,14 @@ class ComposeTarget:
             history.add_older_local_images(release, local_images)
         history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
         return release
+
+    @staticmethod
+    def _add_running_release(history: History, state: ProjectState) -> Release:
+        # The caller has checked that a service's containers all run the same image, so the first one represents them.
+        container_by_service = {service: containers[0] for service, containers in state.containers.items()}
+        images = history.describe_container_images(container_by_service)
+        created_at = max(container.created_at for container in container_by_service.values())
+        return history.add(images, created_at, has_served=None)  # unknown until it is seen healthy
 
     def _run_preflight(self, reference: str, context: JobContext) -> JobResult:
         """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
@@ -193,18 +197,18 @@ def _report_hold(project: Project, hold: Hold, history: History, local_images: M
     override_without_hold = hold.team_text
     config = project.preview_config(override_without_hold, variables={})
     image_ids = _resolve_image_ids(project, config, local_images)
-    blocked = history.find(image_ids)
+    blocked_release = history.find(image_ids)
     are_all_images_local = all(image_ids.values())
-    if blocked is None and are_all_images_local:
+    if blocked_release is None and are_all_images_local:
         names_by_id = {image_id: config.get_image(service) for service, image_id in image_ids.items()}
         images_by_id = history.describe_images(names_by_id)
         images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
         created_at = datetime.now(UTC).isoformat()
-        blocked = history.add(images, created_at, has_served=False)
+        blocked_release = history.add(images, created_at, has_served=False)
     return {
         "since": hold.written_at,
         "reason": f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}. {hold.describe_lifting()}",
-        "blocked_release": blocked.reference if blocked else "",
+        "blocked_release": blocked_release.reference if blocked_release else "",
     }
 
 

@@ -31,16 +31,18 @@ def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: ob
 
 
 def _filter_environments(event: Event) -> QuerySet[Environment]:
-    """Return the environments in which an event calls for another verification attempt.
-
-    An incident event excludes those that still run the deployment suspected of causing the incident.
-    """
+    """Return the environments in which an event calls for another verification attempt."""
     if event.kind in ENVIRONMENT_EVENT_KINDS:
         return Environment.objects.filter(pk=event.subject_id)
     if event.kind == deployment_events.SERVICE_RESTORED.name:
         return Environment.objects.filter(service=UUID(event.subject_id))
-    assert event.incident_id is not None  # all remaining kinds are incident events
-    # Skip the incidents of scheduled drills, which must not change a release's verdict.
+    return _filter_incident_environments(event)
+
+
+def _filter_incident_environments(event: Event) -> QuerySet[Environment]:
+    """Return the environments of an incident event, except those that still run the incident's suspected release."""
+    assert event.incident_id is not None
+    # Skip incidents opened by scheduled drills, which must not change a release's verification result.
     # `drill` is a reverse relation that another app defines.
     incident = Incident.objects.filter(pk=event.incident_id, drill__schedule=None).first()
     if incident is None:

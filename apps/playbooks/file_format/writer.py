@@ -115,13 +115,13 @@ def serialize_step(step: Step) -> dict[str, Any]:
             "losses": _serialize_losses(step.losses),
             "on_failure": _omit_default(step.on_failure, default_on_failure),
             "usual_seconds": step.usual_seconds,
-            "gives_up_seconds": step.gives_up_seconds,
+            "gives_up_seconds": step.gives_up_seconds,  # the timeout
             "approvals": _serialize_rule(step.approvals, Approvals()) if step.approvals else None,
             "only_if": [str(condition) for condition in step.only_if],
-            "if_it_fails": step.if_it_fails,
+            "if_it_fails": step.if_it_fails,  # the fallback playbook's slug
             "turns_on": step.turns_on,
             "turns_off": step.turns_off,
-            "replaces": step.replaces,
+            "replaces": step.replaces,  # the manual instructions that this step automates
         }
     )
 
@@ -161,10 +161,13 @@ def _serialize_rule(rule: Approvals, defaults: Approvals) -> dict[str, Any]:
     """Serialize only the parts of `rule` that differ from `defaults`."""
     fields: dict[str, Any] = {}
     approvers_differ = (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed)
-    if approvers_differ:  # either `needed` of the `any_of` roles (one by default), or all of the `all_of` roles
-        fields = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}
-        if rule.any_of and rule.needed != 1:
-            fields["needed"] = rule.needed
+    if approvers_differ:
+        if rule.any_of:
+            fields["any_of"] = list(rule.any_of)
+            if rule.needed != 1:  # the number of approvals, which defaults to one
+                fields["needed"] = rule.needed
+        else:
+            fields["all_of"] = list(rule.all_of)
     if rule.due_minutes != defaults.due_minutes:
         fields["due_minutes"] = rule.due_minutes
     if rule.expires_minutes != defaults.expires_minutes:

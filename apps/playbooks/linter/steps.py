@@ -30,32 +30,37 @@ def enumerate_actions(definition: Definition) -> Iterator[tuple[int, ActionStep]
 
 
 def check_actions_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report actions that no provider in that role implements."""
-    known_uses = set(catalogue.iter_uses())
+    """Report steps that use an action, such as "hosting.rollback", that no provider implements."""
+    known_actions = set(catalogue.iter_uses())
+    if not known_actions:  # the available actions are unknown, so there is nothing to check against
+        return
     for position, step in enumerate_actions(definition):
-        if known_uses and not catalogue.get_actions(step.use):
-            role_actions = sorted(use for use in known_uses if use.startswith(f"{step.role}."))
-            suggestions = get_close_matches(step.use, known_uses, n=1, cutoff=MIN_SUGGESTION_SIMILARITY)
-            if suggestions:
-                advice = f"Did you mean {suggestions[0]}?"
-            elif role_actions:
-                advice = f"Available {step.role} actions: {', '.join(role_actions)}."
-            else:
-                advice = f"No provider supports {step.role} actions."
+        if not catalogue.get_actions(step.use):
             message = f"Step {position} uses unknown action {step.use}."
-            yield error("unknown_action", f"steps[{position - 1}].use", message, advice)
+            yield error("unknown_action", f"steps[{position - 1}].use", message, _suggest_action(step, known_actions))
+
+
+def _suggest_action(step: ActionStep, known_actions: set[str]) -> str:
+    """Suggest a similarly named action, or else list those of the step's connection role, such as "hosting"."""
+    if suggestions := get_close_matches(step.use, known_actions, n=1, cutoff=MIN_SUGGESTION_SIMILARITY):
+        return f"Did you mean {suggestions[0]}?"
+    role_actions = sorted(action for action in known_actions if action.startswith(f"{step.role}."))
+    if role_actions:
+        return f"Available {step.role} actions: {', '.join(role_actions)}."
+    return f"No provider supports {step.role} actions."
 
 
 def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report steps whose parameters no provider of the action accepts."""
     for position, step in enumerate_actions(definition):
-        provider_actions = catalogue.get_actions(step.use)
-        reasons = [
+        provider_actions = catalogue.get_actions(step.use)  # one per provider that implements the action
+        parameter_errors = [
             _get_parameter_error(step, provider_action.action.parameters) for provider_action in provider_actions
         ]
-        if provider_actions and all(reasons):
+        if provider_actions and all(parameter_errors):
+            # Every provider rejects the parameters. Report the first provider's error.
             accepted_names = ", ".join(parameter.name for parameter in provider_actions[0].action.parameters) or "none"
-            message = f"Step {position} has invalid parameters: {reasons[0]}."
+            message = f"Step {position} has invalid parameters: {parameter_errors[0]}."
             yield error(
                 "wrong_parameters", f"steps[{position - 1}]", message, f"Parameters of {step.use}: {accepted_names}."
             )
@@ -118,6 +123,7 @@ def check_messages_non_blocking(definition: Definition, catalogue: Catalogue) ->
 
 def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a check may fail without stopping the run and no checklist item covers it."""
+    # An item that is `proven_by` a step stays on the checklist unless that step succeeded.
     covered_steps = {item.proven_by for _, item in iter_checklist_items(definition)}
     for position, step in enumerate_steps(definition):
         if isinstance(step, CheckStep) and step.on_failure is OnFailure.CONTINUE and step.name not in covered_steps:
@@ -194,7 +200,8 @@ def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> It
                 else f"Step {index + 1} enables “{step.turns_on}”, but no step disables it."
             )
             advice = f"Add a later step with disables: {step.turns_on}."
-            yield warning("stays_on", f"steps[{index}].turns_on", message, advice, subject=[turned_off_earlier])
+            fingerprint = [turned_off_earlier]  # the two messages count as different warnings
+            yield warning("stays_on", f"steps[{index}].turns_on", message, advice, subject=fingerprint)
 
 
 def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -216,21 +223,19 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
         off_steps = _find_off_steps(definition, step.turns_on, index)
         # An off step is certain to run if it has no conditions beyond those of the on step.
         always_turns_off = any(set(candidate.only_if).issubset(step.only_if) for _, candidate in off_steps)
-        if off_steps and not always_turns_off:
-            off_index, off_step = off_steps[0]
-            extra_condition = next(condition for condition in off_step.only_if if condition not in step.only_if)
-            message = (
-                f"“{step.turns_on}” may stay enabled: "
-                f"step {off_index + 1} disables it only if {extra_condition.describe()}."
-            )
-            fingerprint = [step.turns_on, off_step.only_if.index(extra_condition)]
-            yield warning(
-                "may_stay_on",
-                f"steps[{off_index}].only_if",
-                message,
-                "Use the same only_if on both steps.",
-                subject=fingerprint,
-            )
+        if not off_steps or always_turns_off:
+            continue
+
+        # Report the first off step, and the first of its conditions that the on step lacks.
+        off_index, off_step = off_steps[0]
+        extra_condition = next(condition for condition in off_step.only_if if condition not in step.only_if)
+        message = (
+            f"“{step.turns_on}” may stay enabled: "
+            f"step {off_index + 1} disables it only if {extra_condition.describe()}."
+        )
+        advice = "Use the same only_if on both steps."
+        fingerprint = [step.turns_on, off_step.only_if.index(extra_condition)]  # tells apart warnings on the same step
+        yield warning("may_stay_on", f"steps[{off_index}].only_if", message, advice, subject=fingerprint)
 
 
 def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -240,7 +245,10 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
         if not isinstance(step, ActionStep) or step.turns_on:
             continue  # check_toggles_turned_off covers steps with turns_on
         reopening_action = REOPENING_ACTIONS.get(step.use)
-        if reopening_action and last_index_by_use.get(reopening_action, -1) < index:
+        if not reopening_action:
+            continue  # the step does not take the site offline
+        last_reopening_index = last_index_by_use.get(reopening_action)
+        if last_reopening_index is None or last_reopening_index < index:
             message = f"Step {index + 1} takes the site offline, but no later step brings it back online."
             yield warning("stays_on", f"steps[{index}]", message, f"Add a step with use: {reopening_action}.")
 

@@ -150,9 +150,9 @@ class SchemaVerdict:
         """Whether the verdict is based on inspecting the database schema or on the releases' migration reports."""
         if self.evidence or self.migrations:
             return True
-        # Otherwise a definite verdict means that every release reported no migrations, unless the target is already
-        # live and nothing had to be checked.
-        return not self.unknown_reason and not self.is_target_live
+        if self.is_target_live:  # nothing had to be checked
+            return False
+        return not self.unknown_reason  # every release explicitly reported that it has no migrations
 
     @property
     def findings(self) -> list[Finding]:
@@ -167,7 +167,7 @@ class SchemaVerdict:
         count = len(self.migrations)
         if count == 0 and self.is_target_live:
             return f"{self.target} is already live, so this plan does not put older code on the database."
-        if self.evidence:
+        if self.evidence:  # the database's schema was inspected
             explanation = schema_changes.explain_compatibility(self.evidence)
             return f"{self.target} is compatible with the current database. {explanation}"
         if count == 0:
@@ -179,10 +179,11 @@ class SchemaVerdict:
         return f"{self.target} is compatible with the current database. {explanation}."
 
     def _explain_incompatibility(self, change_details: str = "") -> str:
+        """Describe the breaking migrations that releases reported, then the breaking changes found in the schema."""
         sentences = [self._explain_breaking_migrations()]
         if self.breaking_changes:
             sentences += [f"{self.target} may fail against the current schema.", change_details]
-            if self.steps:
+            if self.steps:  # the plan's steps that change the database
                 sentences.append(f"Check that this is resolved when {self._describe_steps()}.")
         sentences.append(self.unknown_reason)
         return " ".join(sentence for sentence in sentences if sentence)
@@ -197,9 +198,9 @@ class SchemaVerdict:
         if not self._list_breaking_migration_ids():
             return ""
         problem = f"{self.target} is incompatible with {self._format_breaking_migrations()}"
-        if self.steps:
+        if self.steps:  # the plan's steps that change the database
             return f"{problem}, but {self._describe_steps()}."
-        if self.compatibility == Compatibility.NEEDS_STEP:
+        if self.compatibility == Compatibility.NEEDS_STEP:  # a step could reverse the migrations
             return f"{problem}. The schema change is reversible, but this plan does not reverse it."
         return (
             f"{problem}. The schema change is irreversible. Write a compensating migration, or select a playbook that "
@@ -334,8 +335,8 @@ def _build_verdict(
 ) -> SchemaVerdict:
     """Return whether `target` can run against the current database schema after a rollback from `live`.
 
-    `evidence` holds the changes found by inspecting the schema. The result is unknown if that history is incomplete
-    (`gap`) or, without evidence, if a replaced release did not report its migrations.
+    `evidence` holds the changes found by inspecting the schema. Without it, the verdict relies on the migrations that
+    the releases reported.
     """
     # Count equal timestamps as later: imported history may have only dates, which leaves the order unknown.
     later_releases = [
@@ -347,9 +348,11 @@ def _build_verdict(
     if is_target_live:
         return verdict
     if evidence:
+        # A gap in the recorded schema history makes the verdict unknown.
         unknown_reason = evidence.gap.describe(target.version) if evidence.gap else ""
         return replace(verdict, evidence=evidence, unknown_reason=unknown_reason)
 
+    # The rollback replaces the live release too, even if that was deployed before the target.
     replaced_releases = later_releases if live in later_releases else [*later_releases, live]
     unreported_versions = [release.version for release in replaced_releases if not release.has_migration_report]
     if not unreported_versions:

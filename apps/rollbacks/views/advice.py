@@ -57,7 +57,7 @@ def severity_suggestion(request: Request) -> HttpResponse:
 def create_choice(request: Request, incident: UUID) -> HttpResponse:
     """Record the decision and redirect to its proposal form."""
     visible_incident = get_internal_incident(request, incident)
-    # The same incident, but with the environment that the user selected as its own.
+    # A copy of the incident whose `environment` is the one that the user selected.
     focused_incident = _select_environment(request, visible_incident).focused_incident
     assessment = assess_incident(focused_incident, _build_form(focused_incident, request.POST).answers)
     data = clean_or_raise(StrategyForm(request.POST))
@@ -83,7 +83,7 @@ def _select_environment(request: Request, incident: Incident) -> EnvironmentSele
 
 def _build_context(request: Request, incident: Incident) -> dict[str, object]:
     selection = _select_environment(request, incident)
-    focused_incident = selection.focused_incident  # the incident, with the selected environment as its own
+    focused_incident = selection.focused_incident  # a copy whose `environment` is the one that the user selected
     form = _build_form(focused_incident, request.GET)
     return {
         "incident": focused_incident,
@@ -97,21 +97,17 @@ def _build_context(request: Request, incident: Incident) -> dict[str, object]:
 
 
 def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str, incident: Incident) -> str:
-    """Return the proposal form's URL for the selected recovery strategy, or else the incident's page.
-
-    A hotfix can be proposed only once its release is registered. `assessment.incident` is a copy of `incident` whose
-    environment is the one that the user selected, which may not be the incident's primary one.
-    """
+    """Return the proposal form's URL for the selected recovery strategy, or else the incident's page."""
     if strategy == RecoveryStrategy.ROLLBACK:
         kind = "rollback"
     elif strategy == RecoveryStrategy.HOTFIX and _has_newer_deployment(assessment.incident.environment):
-        kind = "forward"
+        kind = "forward"  # the hotfix release is registered, so a roll-forward to it can be proposed
     else:
         return assessment.incident.get_absolute_url()
     query_params = {"incident": assessment.incident.pk, "kind": kind, "playbook": playbook}
-    is_additional_environment = assessment.incident.environment_id != incident.environment_id
-    if is_additional_environment:
-        query_params["environment"] = assessment.incident.environment_id
+    selected_environment_id = assessment.incident.environment_id
+    if selected_environment_id != incident.environment_id:  # not the incident's primary environment
+        query_params["environment"] = selected_environment_id
     return f"{reverse('rollbacks:new')}?{urlencode(query_params)}"
 
 
