@@ -52,12 +52,14 @@ class LiveState:
 
     @property
     def baseline_status(self) -> BaselineStatus:
-        """How far a schema snapshot taken now can be trusted as the live release's. Only one at go-live is certain."""
+        """How far a schema snapshot taken now can be trusted as the live release's."""
         if self.has_newer_release:
             return BaselineStatus.SUPERSEDED
         if self.age <= MAX_GO_LIVE_DELAY:
             return BaselineStatus.CONCLUSIVE
-        return BaselineStatus.LATE if self.is_undisturbed else BaselineStatus.UNHEALTHY
+        if self.is_undisturbed:  # it appears healthy, but the next release's migrations may already have run
+            return BaselineStatus.LATE
+        return BaselineStatus.UNHEALTHY
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,7 @@ def has_same_code(deployment: Deployment, other: Deployment) -> bool:
 
 
 def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate:
-    """Record the reading as the schema (baseline) of the release that was live throughout it. Call in a transaction."""
+    """Create or update the baseline, the schema that a live release runs on, from a reading. Call in a transaction."""
     state = _get_live_state(period, reading.started_at)
     baseline, is_new = SchemaBaseline.objects.select_for_update().get_or_create(
         organisation_id=period.organisation_id,
@@ -88,7 +90,7 @@ def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate
         defaults={"status": state.baseline_status, "snapshot_id": reading.snapshot_id, "taken_at": reading.started_at},
     )
     if is_new:
-        _confirm_predecessor(period, reading)
+        _confirm_predecessor(period, reading)  # the new schema may confirm the previous release's baseline
         _delete_expired(period.environment)
         has_changed = True
     else:
@@ -118,14 +120,17 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
         deployed=Min("deployed_at"), served=Min("served_at")
     )
     first_live_at = first_times["served"] or period.started_at
-    is_later_or_desired = Q(deployed_at__gt=first_times["deployed"]) | Q(pk=environment.desired_id)
-    # Other code is newer if it was deployed later, or if it is being rolled out now (`desired`).
-    newer = environment.deployments.filter(is_later_or_desired, ~is_same_code)
+
+    is_deployed_later = Q(deployed_at__gt=first_times["deployed"])
+    is_rolling_out = Q(pk=environment.desired_id)
+    newer_deployments = environment.deployments.filter(is_deployed_later | is_rolling_out, ~is_same_code)
+    newer_deployments = newer_deployments.exclude(confirmed=False)  # the hosting provider does not list those
+
     # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
     has_failed = live.verification_state == VerificationState.FAILED and not live.good
     return LiveState(
         age=now - first_live_at,
-        has_newer_release=newer.exclude(confirmed=False).exists(),
+        has_newer_release=newer_deployments.exists(),
         has_incident=Incident.objects.active().affecting(environment).exists(),
         is_marked_bad=live.good is False or has_failed,
     )
@@ -149,8 +154,8 @@ def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
     if is_unreliable:  # it was taken after a newer release, or while this one was failing
         has_changed = _retake(baseline, reading, state)
     else:
-        is_confirmed = _confirm_late(baseline, reading, state)
-        has_candidate_changed = _update_candidate(baseline, reading, state)
+        is_confirmed = _confirm_late(baseline, reading, state)  # a snapshot taken long after go-live
+        has_candidate_changed = _update_candidate(baseline, reading, state)  # a migration just after go-live
         has_changed = is_confirmed or has_candidate_changed
     if has_changed:
         baseline.save()
@@ -168,10 +173,10 @@ def _retake(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
 
 
 def _confirm_late(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
-    """Accept a schema snapshot that was taken well after go-live as the release's own. Return whether it was.
+    """Mark a schema snapshot taken long after go-live as conclusive, if possible. Return True if it was marked.
 
-    Such a snapshot may include the next release's migrations. It is accepted once the release has kept working with
-    it for a while, or once the schema changes, which suggests that those migrations ran only afterwards.
+    The doubt is that it may include the next release's migrations. That is harmless if the release keeps working,
+    and unlikely if the schema changes afterwards.
     """
     if baseline.status != BaselineStatus.LATE:
         return False
@@ -185,17 +190,18 @@ def _confirm_late(baseline: SchemaBaseline, reading: SchemaReading, state: LiveS
 
 
 def _confirm_predecessor(period: LivePeriod, reading: SchemaReading) -> None:
-    """Mark the previous release's schema snapshot as conclusive if the schema has changed since it was taken.
+    """Trust the previous release's late schema snapshot if the new release has a different schema.
 
-    A snapshot taken late may include the next release's migrations. A different schema now shows that they ran later.
+    A snapshot taken long after go-live might already include the next release's migrations. If the schema has changed
+    since, those migrations ran after the snapshot.
     """
-    late = SchemaBaseline.objects.filter(
+    late_baselines = SchemaBaseline.objects.filter(
         environment=period.environment_id,
         database_key=reading.database_key,
         status=BaselineStatus.LATE,
         live_period__ended_at=period.started_at,
     )
-    late.exclude(snapshot=reading.snapshot_id).update(status=BaselineStatus.CONCLUSIVE)
+    late_baselines.exclude(snapshot=reading.snapshot_id).update(status=BaselineStatus.CONCLUSIVE)
 
 
 def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
@@ -211,6 +217,11 @@ def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: L
         baseline.candidate_id = reading.snapshot_id
         baseline.candidate_taken_at = reading.started_at
         return True
+    return _promote_candidate(baseline, reading)
+
+
+def _promote_candidate(baseline: SchemaBaseline, reading: SchemaReading) -> bool:
+    """Replace the schema snapshot with its pending successor (the candidate) once due. Return True if replaced."""
     if baseline.candidate_id is None or baseline.candidate_taken_at is None:
         return False
     if reading.started_at - baseline.candidate_taken_at < CONFIRMATION_PERIOD:
@@ -237,11 +248,11 @@ def _get_next_read_delay(baseline: SchemaBaseline, reading: SchemaReading, state
 
 def _delete_expired(environment: Environment) -> None:
     """Delete old baselines, except those of releases that are still offered as rollback targets."""
-    recent = environment.schema_baselines.order_by("-taken_at")[: MAX_RECENT_BASELINES + 1]
-    if len(recent) <= MAX_RECENT_BASELINES:
+    newest_first = environment.schema_baselines.order_by("-taken_at")[: MAX_RECENT_BASELINES + 1]
+    if len(newest_first) <= MAX_RECENT_BASELINES:
         return
-    cutoff = recent[MAX_RECENT_BASELINES].taken_at
-    older = environment.schema_baselines.filter(taken_at__lte=cutoff)
+    first_over_limit = newest_first[MAX_RECENT_BASELINES]
+    older = environment.schema_baselines.filter(taken_at__lte=first_over_limit.taken_at)
     targets = [target.deployment for target in list_targets(environment, query_host=False)]
     expired_ids = [
         baseline.pk

@@ -55,6 +55,6 @@ def format_percent_range(above: float | None, up_to: float | None) -> str:
     has_upper_limit = up_to not in (None, 100)
     if above and has_upper_limit:
         return f"{above:g} to {up_to:g}%"
-    if above is not None:
+    if above is not None:  # including 0, which reads "more than 0%"
         return f"more than {above:g}%"
     return f"at most {up_to:g}%" if has_upper_limit else ""

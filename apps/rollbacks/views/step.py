@@ -68,7 +68,8 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     if selected == "retry" and find_replacement(rollback, position):  # retrying approves the replaced credentials
         require_recent_sign_in(request, next_url=reverse("rollbacks:decision", args=[rollback.pk, position]))
     observations = []
-    if selected == "adoption" and evidence and reason:  # marking the step as done records the provider's state
+    # "adoption" marks the step as done, and stores the provider's current state with the evidence.
+    if selected == "adoption" and evidence and reason:
         observations = diagnosis.capture_evidence(rollback, _get_step(rollback, position))
     actions: dict[str, Callable[[], object]] = {
         "retry": lambda: requests.retry(rollback, position, by=request.person, reason=reason),
@@ -90,12 +91,7 @@ def _render_page(
     request: Request, rollback: Rollback, step: Step, error: InvalidInputError | None = None
 ) -> HttpResponse:
     """Render the page on which an operator decides what to do about a step. `error` is from the submitted form."""
-    options = list_options(rollback, step, request.person)
-    submitted = clean_or_raise(StepDecisionForm(request.POST))
-    enabled_options = [option for option in options if not option.why_not]
-    suggested_name = next((option.name for option in enabled_options if option.is_suggested), "")
-    requested_name = submitted["choice"] or request.GET.get("choice", "")
-    is_choice_made = any(option.name == requested_name for option in enabled_options)
+    form_context = _build_form_context(request, rollback, step)
 
     steps = list(rollback.steps.prefetch_related("attempts"))
     plan = load_plan(rollback)
@@ -104,12 +100,12 @@ def _render_page(
         display_state = get_display_state(rollback, run_step, spec)
         rows.append({"position": run_step.position, "state": run_step.state, "title": run_step.name, **display_state})
     rows = annotate_cleanup(rows, list_active_toggles(rollback, plan, steps))
-    summary = summarise_effects(steps)
+    effects = summarise_effects(steps)
     failure = build_summary(rollback, plan, steps)
     context = {
         "rollback": rollback,
         "incident": rollback.incident,
-        "membership": find_membership(rollback),
+        "membership": find_membership(rollback),  # its place in a group of coordinated rollbacks
         "step": step,
         "steps": rows,
         "failure": failure if failure and failure.step == step else None,
@@ -118,27 +114,40 @@ def _render_page(
         "unavailable_runners": list_awaited_runners(rollback, plan, steps),
         "needs_decision": needs_decision(rollback, step),
         "in_hold_period": is_in_hold_period(rollback, step),
-        "effect_summary": summary,
+        "effect_summary": effects,
         "approval_requests": step_requests.get_open_requests([step.pk]).select_related("requester"),
         "findings": diagnosis.list_findings(rollback, step),
         **_build_readings_context(rollback, step),
         "step_spec": load_planned_steps(rollback)[step.position].spec,
         "fallback": find_fallback(rollback, plan, steps),
         "support": get_support_url(step),
-        "options": options,
-        "selected_option": requested_name if is_choice_made else suggested_name,
-        "has_options": bool(enabled_options),
-        "is_choice_made": is_choice_made,
-        "submitted": submitted,
+        **form_context,
         "error": error,
         "operators": list_operators(rollback),
         "chart": build_chart(focus_on(rollback.incident, rollback.environment), rollback.previous),
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "strip": build_run_header_context(rollback.incident, get_visibility(request.person)),
-        "actions": get_available_actions(rollback, request.person, rows, summary),
-        "cancel_dialog": build_cancel_dialog(rollback, rows, summary),
+        "actions": get_available_actions(rollback, request.person, rows, effects),
+        "cancel_dialog": build_cancel_dialog(rollback, rows, effects),
     }
     return render(request, "rollbacks/decision.html", context, status=422 if error else 200)
+
+
+def _build_form_context(request: Request, rollback: Rollback, step: Step) -> dict[str, object]:
+    """Return the operator's options for the step, with the requested or else the suggested one selected."""
+    options = list_options(rollback, step, request.person)
+    submitted = clean_or_raise(StepDecisionForm(request.POST))
+    enabled_options = [option for option in options if not option.why_not]  # `why_not` says why it is disabled
+    suggested_name = next((option.name for option in enabled_options if option.is_suggested), "")
+    requested_name = submitted["choice"] or request.GET.get("choice", "")
+    is_choice_made = any(option.name == requested_name for option in enabled_options)
+    return {
+        "options": options,
+        "selected_option": requested_name if is_choice_made else suggested_name,
+        "has_options": bool(enabled_options),
+        "is_choice_made": is_choice_made,
+        "submitted": submitted,
+    }
 
 
 def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, object]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from apps.providers.adapters.kubernetes.actions import IMAGE_DIGEST, PIN_DIGEST, REJECTED_DIGESTS, ROLLBACK
 from apps.providers.adapters.kubernetes.workloads import argo_rollouts, images, revisions, stale_pods
@@ -91,36 +91,56 @@ def plan(access: ConnectionConfig, call: ActionCall, image: str, workload: Workl
         return ResolvedParameters({PIN_DIGEST.name: False} if get_pin(call) else {})
 
     current_image, running_digests = _read_current_image(access, workload)
-    has_moving_tag = images.has_moving_tag(image)
-    is_same_reference = image == current_image
+    is_current_image = image == current_image
     risks = []
-    if has_moving_tag:
+    if images.has_moving_tag(image):
         risks.append(f"{image} has a moving tag, which may point to other code by now.")
-    if is_same_reference:
+    if is_current_image:
         risks.append(f"The current revision uses the same image reference, {image}.")
 
-    digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
-    runs_target_digest = running_digests == {digest}
-    is_tag_reused = is_same_reference and not runs_target_digest
-    parameters: dict[str, object] = {}
-    if not digest:
-        effect = "The target's image digest is unknown, so the portal cannot confirm that it runs the same code again."
-        is_shared_inexact_tag = is_same_reference and not images.has_exact_tag(image)  # such as v2, unlike v2.3.1
-        may_have_moved = has_moving_tag or is_shared_inexact_tag
-        if may_have_moved and running_digests and call.action == ROLLBACK.name:
-            parameters[REJECTED_DIGESTS.name] = sorted(running_digests)
-            effect += " The step fails if the new pods run the same digest as the current ones."
-    elif has_moving_tag or is_tag_reused or get_pin(call):
-        parameters[PIN_DIGEST.name] = True
-        effect = f"This step pins the target's recorded digest, {digest}, until a deployment sets the image again."
-    elif runs_target_digest:
-        effect = f"The pods already run the target's digest, {digest}, so only the configuration changes."
+    if call.parameters.get(IMAGE_DIGEST.name):
+        safeguard = _plan_for_known_digest(call, image, running_digests, is_current_image=is_current_image)
     else:
-        effect = f"The step fails unless the pods run the target's recorded digest, {digest}."
-
+        safeguard = _plan_for_unknown_digest(call, image, running_digests, is_current_image=is_current_image)
     level = "warning" if risks else "ok"
-    message = " ".join([*risks, effect])
-    return ResolvedParameters(parameters, notes=((level, message),))
+    message = " ".join([*risks, safeguard.description])
+    return ResolvedParameters(safeguard.parameters, notes=((level, message),))
+
+
+@dataclass(frozen=True)
+class _Safeguard:
+    """How a step guards against a moved image tag: a note for approvers, and the call parameters to add."""
+
+    description: str
+    parameters: dict[str, object] = field(default_factory=dict)
+
+
+def _plan_for_known_digest(
+    call: ActionCall, image: str, running_digests: set[str], *, is_current_image: bool
+) -> _Safeguard:
+    """Pin the target's digest if its tag may have moved or the call asks for a pin. Otherwise only verify it."""
+    digest = str(call.parameters[IMAGE_DIGEST.name])
+    runs_target_digest = running_digests == {digest}
+    is_tag_reused = is_current_image and not runs_target_digest
+    if images.has_moving_tag(image) or is_tag_reused or get_pin(call):
+        description = f"This step pins the target's recorded digest, {digest}, until a deployment sets the image again."
+        return _Safeguard(description, {PIN_DIGEST.name: True})
+    if runs_target_digest:
+        return _Safeguard(f"The pods already run the target's digest, {digest}, so only the configuration changes.")
+    return _Safeguard(f"The step fails unless the pods run the target's recorded digest, {digest}.")
+
+
+def _plan_for_unknown_digest(
+    call: ActionCall, image: str, running_digests: set[str], *, is_current_image: bool
+) -> _Safeguard:
+    """If the target's tag may now point to the bad release, make a rollback fail unless the pods' digest changes."""
+    description = "The target's image digest is unknown, so the portal cannot confirm that it runs the same code again."
+    is_shared_inexact_tag = is_current_image and not images.has_exact_tag(image)  # such as v2, unlike v2.3.1
+    may_have_moved = images.has_moving_tag(image) or is_shared_inexact_tag
+    if may_have_moved and running_digests and call.action == ROLLBACK.name:
+        description += " The step fails if the new pods run the same digest as the current ones."
+        return _Safeguard(description, {REJECTED_DIGESTS.name: sorted(running_digests)})
+    return _Safeguard(description)
 
 
 def warn_about_other_images(templates: Iterable[object], main_image: str) -> list[tuple[str, str]]:
@@ -144,24 +164,24 @@ def verify(
     if rollout.status is not VerificationStatus.SATISFIED or not is_referenced_by_tag:
         return rollout
     # The plan has the target's digest if known. Otherwise it may list the bad release's digests, which must be gone.
-    expected = str(call.parameters.get(IMAGE_DIGEST.name) or "")
-    rejected = set(call.parameters.get(REJECTED_DIGESTS.name) or ())
-    if not expected and not rejected:
+    target_digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
+    bad_digests = set(call.parameters.get(REJECTED_DIGESTS.name) or ())
+    if not target_digest and not bad_digests:
         return _add_reading(rollout, "The target's image digest is unknown, so it was not verified.")
 
-    running = _list_ready_digests(access, workloads, image)  # includes "" for a pod that reports no digest
-    if expected:
-        unexpected = sorted(digest for digest in running if digest and digest != expected)
+    pod_digests = _list_ready_digests(access, workloads, image)  # includes "" for a pod that reports no digest
+    if target_digest:
+        unexpected = sorted(digest for digest in pod_digests if digest and digest != target_digest)
     else:
-        unexpected = sorted(digest for digest in running if digest in rejected)
+        unexpected = sorted(digest for digest in pod_digests if digest in bad_digests)
     if unexpected:
-        message = _describe_wrong_digest(image, unexpected[0], expected)
+        message = _describe_wrong_digest(image, unexpected[0], target_digest)
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
 
-    if not running or "" in running:
+    if not pod_digests or "" in pod_digests:
         return _add_reading(rollout, "The image digest is unknown: the pods do not report it.")
-    if expected:
-        return _add_reading(rollout, f"The pods run the target's digest, {expected}.")
+    if target_digest:
+        return _add_reading(rollout, f"The pods run the target's digest, {target_digest}.")
     return _add_reading(rollout, "The image digest has changed. Whether it is the target's original one is unknown.")
 
 

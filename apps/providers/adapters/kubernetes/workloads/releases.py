@@ -52,8 +52,8 @@ def live(access: ConnectionConfig) -> LiveRelease:
 
 def live_revision(access: ConnectionConfig, workload: Workload, history: Sequence[Revision]) -> LiveRelease:
     """Return which revision of a workload serves traffic, and which one is being rolled out. Raises ProviderError."""
-    current = revisions.find_current(workload, history)
-    desired_reference = current.reference if current else ""
+    desired = revisions.find_current(workload, history)  # the revision in the workload's spec
+    desired_reference = desired.reference if desired else ""
     weights = _get_revision_weights(workload, history)  # by revision reference, only for those that get traffic
     if not weights:
         return LiveRelease(desired_reference, f"the pod template of {workload.ref} (no ready pods)")
@@ -65,9 +65,9 @@ def live_revision(access: ConnectionConfig, workload: Workload, history: Sequenc
         return LiveRelease(desired_reference, source)
 
     # During a rollout, the outgoing revision with the most traffic counts as live. The newer one wins a tie.
-    outgoing = [revision for revision in history if revision is not current and revision.reference in weights]
+    outgoing = [revision for revision in history if revision is not desired and revision.reference in weights]
     serving = max(outgoing, key=lambda revision: (weights[revision.reference], max(revision.numbers)))
-    reason = stuck_reason(access, workload, current) if current else ""
+    reason = stuck_reason(access, workload, desired) if desired else ""
     return LiveRelease(
         serving.reference, source, moving_to=desired_reference, shares=_get_traffic_shares(weights), stuck_reason=reason
     )
@@ -122,6 +122,7 @@ def _build_hosted_deployment(
 ) -> HostedDeployment:
     """Describe a Kubernetes revision as a deployment that the portal can list and roll back to."""
     image = images.get_main_image(revision.template, workload.ref.name)
+    # `unpin` removes any digest that a rollback added, so that the two image names can be compared.
     current_image = images.get_main_image(images.unpin(workload.template), workload.ref.name)
     return HostedDeployment(
         reference=revision.reference,

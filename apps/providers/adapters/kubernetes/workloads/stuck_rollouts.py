@@ -41,6 +41,7 @@ def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision
         problem = rollout.get_pod_error(pod)
         if problem and _has_failed(pod, workload):
             return f"Pod {rollout.get_pod_name(pod)}: {problem}"
+    # An Argo Rollout reports failure as "Degraded", a Deployment as an exceeded progress deadline.
     failure_reason = "Degraded" if workload.ref.kind is ROLLOUT else rollout.DEADLINE_EXCEEDED_REASON
     return rollout.get_rollout_errors(workload).get(failure_reason, "")
 
