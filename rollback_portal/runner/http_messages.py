@@ -123,9 +123,10 @@ class RoutedRequest:
     @classmethod
     def from_json(cls, values: Mapping[str, Any]) -> RoutedRequest:
         """Return the validated request in a job's arguments. Raises InvalidMessageError."""
-        # Every field must be present. All but two are strings, including the Base64-encoded body.
+        # Every field must be present with exactly this type. The body is a Base64 string.
         expected_types: dict[str, type] = {entry.name: str for entry in fields(cls)}
-        expected_types.update(headers=dict, max_response_bytes=int)
+        expected_types["headers"] = dict
+        expected_types["max_response_bytes"] = int
         actual_types = {name: type(value) for name, value in values.items()}
         if actual_types != expected_types:
             raise InvalidMessageError("The request is malformed.")

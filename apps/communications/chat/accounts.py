@@ -112,8 +112,8 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
     chat_account = ChatAccount(
         organisation_id=by.organisation_id,
         person=by,
-        signer=get_secret_fingerprint(token.connection),
-        team=token.team,
+        signer=get_secret_fingerprint(token.connection),  # a chat is identified by its signing secret
+        team=token.team,  # the workspace ID
         account=token.account,
         name=token.name or token.account,
         connection_name=token.connection.name,
@@ -140,7 +140,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
 
 
 def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
-    """Before linking the token's chat account to `by`, end its links that have expired or already belong to `by`."""
+    """End the chat account's links that have expired or belong to `by`, so that `by` can link it afresh."""
     existing_links = ChatAccount.objects.filter(
         organisation_id=by.organisation_id,
         signer=get_secret_fingerprint(token.connection),  # a chat is identified by its signing secret
@@ -152,8 +152,8 @@ def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
             existing.ended_at = now
             existing.save(update_fields=["ended_at"])
         elif existing.team != token.team:
-            # Another person has linked this account. The unique constraint catches that only for the same workspace
-            # ID (`team`), but a workspace can have several IDs.
+            # Another person has linked this account under a different ID (`team`) of the same workspace.
+            # If the IDs are equal, a unique constraint rejects the new link instead.
             raise ApplicationError(f"{ALREADY_LINKED_MESSAGE} Nothing was changed.")
 
 

@@ -24,7 +24,7 @@ from apps.detection.one_click_rollback import may_roll_back
 
 
 def notify_of_failure(failure: VerificationFailure) -> int:
-    """Queue the messages, once per failure, and return how many are new.
+    """Notify people that a deployment failed its health verification, and return how many messages were queued.
 
     Recipients are the users on call and the deployment's authors. If none of them can act, more are added.
     In production, the first user on call is also phoned, and their quiet hours are overridden.
@@ -36,17 +36,19 @@ def notify_of_failure(failure: VerificationFailure) -> int:
     duties = schedule.list_on_call(environment.organisation_id)
     on_call = _filter_authorised([duty.person for duty in duties], environment)
     recipients = _filter_authorised([*on_call, *list_authors(deployment)], environment)
-    channels = _add_fallback_recipients(recipients, environment)
+    audience = _add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
+
     reason = f"verification-failed:{failure.event_id}"  # the deduplication key
     body = f"{failure.title}.\n{failure.summary}\nReview it and roll back if needed."
     chat_text = f"{body}\n{settings.BASE_URL}{failure.path}"
     queued_count = 0
     # Only the environment's own chat: another channel's members may not be allowed to see it.
     for link in environment.connections.filter(role=dispatcher.CHAT_ROLE).select_related("connection"):
-        queued_count += post_and_mention(link.connection, channels.people, chat_text, reason=reason)
+        queued_count += post_and_mention(link.connection, audience.people, chat_text, reason=reason)
+
     paged_ids = {on_call[0].pk} if on_call and environment.is_production else set()
-    return queued_count + notify_people(
-        channels,
+    queued_count += notify_people(
+        audience,
         body,
         reason=reason,
         subject=failure.title,
@@ -54,6 +56,7 @@ def notify_of_failure(failure: VerificationFailure) -> int:
         urgent_ids=paged_ids,
         phone_alert_ids=paged_ids,
     )
+    return queued_count
 
 
 def _add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:

@@ -73,20 +73,14 @@ def record_went_live(
     should_verify = rollback is None or not rollback.is_unattended_drill  # a drill must not reset verification results
 
     if rollback:
-        replaced = rollback.previous or previous  # prefer the release that the rollback was planned against
-        if not pinned:  # a roll-forward or an undone rollback
-            _clear_rolled_back_marks(deployment, rollback)
-        elif replaced and replaced != deployment:
-            _mark_replaced_releases(rollback, replaced=replaced, last_live=previous, target=deployment)
-        # If the rollback cancelled an unfinished rollout (`desired`), `deployment` never stopped serving.
-        # Still record a switch, from the cancelled release.
-        undid_incomplete_rollout = replaced is not None and replaced.pk == environment.desired_id
-        if previous == deployment and undid_incomplete_rollout:
-            previous = replaced
+        _update_rolled_back_marks(rollback, deployment, last_live=previous, pinned=pinned)
+        previous = _get_release_switched_from(environment, deployment, rollback)
 
-    if previous != deployment or rollback is None:
+    has_switched = previous != deployment
+    is_redundant_rollback = rollback is not None and not has_switched  # its target is already recorded as live
+    if not is_redundant_rollback:
         set_live(environment, deployment, since=now, source=SOURCE_RUN, verifies=should_verify)
-    if previous != deployment:
+    if has_switched:
         record_event(
             events.WENT_LIVE,
             deployment,
@@ -99,6 +93,27 @@ def record_went_live(
     environment.next_poll_at = None  # poll the provider immediately
     environment.save(update_fields=["next_poll_at"])
     return environment
+
+
+def _update_rolled_back_marks(rollback: Run, target: Deployment, *, last_live: Deployment | None, pinned: bool) -> None:
+    """Update which releases are marked as rolled back, now that the run has made `target` live."""
+    replaced = rollback.previous or last_live  # prefer the release that the rollback was planned against
+    if not pinned:  # a rollback pins its target, so this is a roll-forward or an undone rollback
+        _clear_rolled_back_marks(target, rollback)
+    elif replaced and replaced != target:
+        _mark_replaced_releases(rollback, replaced=replaced, last_live=last_live, target=target)
+
+
+def _get_release_switched_from(environment: Environment, target: Deployment, rollback: Run) -> Deployment | None:
+    """Return the release that the rollback switched away from, which is normally the live one.
+
+    If it cancelled an unfinished rollout, `target` never stopped serving, so return the cancelled release instead.
+    """
+    planned_source = rollback.previous
+    was_rolling_out = planned_source is not None and planned_source.pk == environment.desired_id
+    if was_rolling_out and environment.live == target:
+        return planned_source
+    return environment.live
 
 
 def _mark_replaced_releases(
@@ -182,13 +197,12 @@ def set_live(
     keeps_mark: bool = False,
     verifies: bool = True,
 ) -> None:
-    """Set the live release and its source. The caller must lock the environment and write the audit event.
+    """Make `deployment` the live release. The caller must lock the environment and write the audit event.
 
+    - `source`: how the portal learned that it is live.
     - `was_already_live`: `since` is only when the release was first observed, so backdate it to the deployment time.
     - `keeps_mark`: leave the deployment marked as rolled back. By default, going live clears that mark.
     - `verifies`: queue a newly live deployment for health verification.
-
-    Other deployments of the same release stay marked as rolled back, unless redeploying the release was approved.
     """
     deployment.already_live_at = since if was_already_live else None
     if was_already_live:
@@ -205,22 +219,26 @@ def set_live(
     if is_newly_live and verifies:
         request_verification(deployment)
 
-    deployment.served_at = deployment.served_at or since
+    deployment.served_at = deployment.served_at or since  # the first time that it went live
+    deployment.went_live_at = since  # the latest time
     if not keeps_mark:
         deployment.rolled_back_by = ""
         deployment.rolled_back_for_incident = False
-    deployment.went_live_at = since
     deployment.save(
         update_fields=["served_at", "went_live_at", "already_live_at", "rolled_back_by", "rolled_back_for_incident"]
     )
 
-    rollbacks = _list_own_rollbacks(deployment)
-    if rollbacks and is_redeployment_approved(deployment):
-        clear_verdicts(deployment, rollbacks)
+    # Other deployments of the same release stay marked as rolled back, unless redeploying the release was approved.
+    rollback_marks = _list_own_rollbacks(deployment)
+    if rollback_marks and is_redeployment_approved(deployment):
+        clear_verdicts(deployment, rollback_marks)
 
 
 def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: Run) -> None:
-    """Like `mark_rolled_back`, for a rollback that the portal ran. An unattended drill marks nothing."""
+    """Like `mark_rolled_back`, for a rollback that the portal ran.
+
+    An unattended drill marks nothing. Any other drill marks the releases, but not as having caused an incident.
+    """
     if rollback.is_unattended_drill:
         return
     is_drill = hasattr(rollback.incident, "drill")  # uses the reverse relation, because this app cannot import drills
@@ -230,12 +248,13 @@ def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: 
 def mark_rolled_back(
     previous: Deployment, target: Deployment, *, by: str, for_incident: bool = False, restored: Deployment | None = None
 ) -> None:
-    """Mark `previous`, and every deployment that served between `target` and it, as rolled back.
+    """After a rollback from `previous` to `target`, mark `previous` and the deployments in between as rolled back.
 
-    `by` is a display label for the cause. If `target` is a rebuild of older code, pass the deployment that last served
-    that code as `restored`, and the range starts there.
+    `by` is a display label for the cause. If `target` is a new build of older code, `restored` is the deployment that
+    last served that code.
     """
-    reverted = [previous, *live_history.list_reverted_deployments(previous, restored or target)]
+    range_start = restored or target
+    reverted = [previous, *live_history.list_reverted_deployments(previous, range_start)]
     reverted_ids = [deployment.pk for deployment in reverted if deployment != target]
     # Skip deployments that are already marked, and those that the hosting provider does not list (`confirmed=False`).
     rolled_back = Deployment.objects.filter(pk__in=reverted_ids, rolled_back_by="").exclude(confirmed=False)
@@ -245,7 +264,7 @@ def mark_rolled_back(
         rolled_back_at=local_now,
         rolled_back_to=target,
         rolled_back_for_incident=for_incident,
-        exempt_builds=[],  # no other build of the same commit is exempt from the new mark
+        exempt_builds=[],  # the mark also covers other builds of the same commit, so clear earlier exemptions
     )
 
 
@@ -293,21 +312,23 @@ def request_verification(deployment: Deployment) -> None:
 
 
 def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
-    """Unmark the deployments that this run marked as rolled back and, after a roll-forward, the release in `live`."""
-    live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback)).update(rolled_back_by="")
+    """Clear the "rolled back" marks that this run set. A roll-forward also clears those of its target release."""
+    marked_by_run = live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback))
+    marked_by_run.update(rolled_back_by="")
     is_roll_forward = rollback.target_id == live.pk  # otherwise the run was undone
     if is_roll_forward:
         clear_verdicts(live, _list_own_rollbacks(live))
 
 
 def _list_own_rollbacks(deployment: Deployment) -> list[Verdict]:
-    """Return the "rolled back" verdicts on the deployment's release that come from its own environment.
+    """Return the records (verdicts) that the deployment's release was rolled back in this same environment.
 
-    Callers clear these verdicts, so other environments' are excluded: only their own approvers may clear those.
+    Callers clear these records, and those of another environment may be cleared only by its own approvers.
     """
-    if not deployment.environment.deployments.exclude(rolled_back_by="").exists():
+    rolled_back_deployments = deployment.environment.deployments.exclude(rolled_back_by="")
+    if not rolled_back_deployments.exists():
         return []
-    deployment.refresh_from_db(fields=["release"])
+    deployment.refresh_from_db(fields=["release"])  # it is set by a bulk update, so this instance may be stale
     return [
         verdict
         for verdict in list_release_verdicts(deployment)

@@ -172,14 +172,17 @@ def _is_placeholder(name: str, prefix: str) -> bool:
 
 
 def _is_escape(text: str, prefix: str, is_go_template: bool) -> bool:
-    """Return whether `{{text}}` stands for the literal `{text}`. `prefix` is the character before the braces."""
+    """Return whether `{{text}}` is an escaped `{text}`, rather than GitHub Actions or Go template syntax.
+
+    `prefix` is the character before the braces. `is_go_template` means that the line is known to be a Go template.
+    """
     if prefix == "$":
-        # `${{ secrets.TOKEN }}` is GitHub Actions syntax. `${{HOST}}` is an escape: `${HOST}` does not need one, but
-        # published playbooks contain it.
-        return not _GITHUB_EXPRESSION_RE.match(text) and " " not in text
+        # `${{ secrets.TOKEN }}` is GitHub Actions syntax, but existing playbooks write `${{HOST}}` to mean `${HOST}`.
+        is_github_expression = _GITHUB_EXPRESSION_RE.match(text) or " " in text
+        return not is_github_expression
     if _GO_ACTION_RE.match(text):  # unmistakable Go template syntax, such as `{{json .State}}`
         return False
-    # `{{.name}}`, `{{else}}` and `{{end}}` are Go syntax only on a line that is known to be a Go template.
+    # `{{.name}}`, `{{else}}` and `{{end}}` are ambiguous, so the rest of the line decides.
     is_go_field_or_keyword = is_go_template and re.match(r"\.| ?(?:else|end) ?$", text)
     return not is_go_field_or_keyword
 

@@ -26,10 +26,10 @@ QUEUE_EVENT_KINDS = (events.QUEUED.name, events.DEQUEUED.name)
 
 
 def try_admit(leased_run: LeasedRun) -> bool:
-    """Return True if this queued run may start.
+    """Return True if this queued rollback may start, because every run ahead of it has finished making changes.
 
-    Side effects: supersedes earlier runs that are only monitoring, and cancels this run if its plan went stale or its
-    approval expired while it waited.
+    Runs ahead that are still monitoring their result are ended (superseded). This run is cancelled if its plan went
+    stale or its approval expired while it waited.
     """
     run = leased_run.rollback
     earlier_runs = list_runs_ahead(run)
@@ -113,7 +113,7 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
 
 
 def _describe_hold_progress(step: Step) -> str:
-    """Describe how much of its required time a monitoring step had been passing, with its latest readings."""
+    """Describe the progress of a check that must keep passing (hold) for a set time, with its latest readings."""
     progress = hold_time.parse_progress(step.hold_progress)
     assert progress
     summary = (

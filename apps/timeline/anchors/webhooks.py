@@ -83,7 +83,7 @@ def _lock_and_deliver(url: str, post: PostFunction) -> int:
 
 
 def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
-    """Post the anchor file's undelivered lines to the webhook, saving progress after each. Return how many."""
+    """Post the undelivered audit log checkpoints (one per line), saving progress after each. Return how many."""
     delivered = 0
     for line in _read_pending_lines(state):
         try:

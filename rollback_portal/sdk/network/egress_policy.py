@@ -59,12 +59,13 @@ class UnknownHostError(Exception):
 def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     """Resolve `host` with the system resolver, waiting at most `seconds`. Raises UnknownHostError.
 
-    While the name servers are unresponsive, the last result is used for up to an hour. It is not used after a
-    definitive negative response.
+    After a timeout or a temporary DNS failure, fall back to the last result if it is under an hour old.
     """
     cached, cached_at = _dns_cache.get(host, ([], 0.0))
     if time.monotonic() - cached_at >= DNS_CACHE_SECONDS:
         cached = []
+
+    # The lookup thread reports its result in one of these lists. Both stay empty if it times out.
     addresses: list[IPAddress] = []
     errors: list[OSError | UnicodeError] = []
 
@@ -84,6 +85,7 @@ def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     thread.join(wait_seconds)
     if addresses:
         return addresses
+
     has_timed_out = not errors
     is_temporary_failure = has_timed_out or getattr(errors[0], "errno", None) == socket.EAI_AGAIN
     if cached and is_temporary_failure:
@@ -197,8 +199,8 @@ def resolve(
 ) -> list[IPAddress]:
     """Return the IP addresses of `host` that may be connected to on `port`, in resolver order.
 
-    Allowlisted addresses take precedence; if there are none, every address must be public. With `resolved_by_proxy`, a
-    name that does not resolve locally returns an empty list. Raises AddressNotAllowedError or UnknownHostError.
+    Raises AddressNotAllowedError unless the operator's allowlist (`allow`) has some of them, or all are public.
+    Raises UnknownHostError if the name does not resolve, or returns [] if a proxy will resolve it instead.
     """
     allow = allow or get_environment_policy()
     host = normalize_host(host)

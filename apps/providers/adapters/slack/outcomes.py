@@ -61,6 +61,7 @@ def call_write_method(
             return classify_error_response(response, operation, API.extract_error_text(access, response))
         body = parse_body(response)
         if body is None or not body["ok"]:
+            # No sentence such as "Nothing was posted." (`unchanged`) is appended to the message.
             outcome = _classify_failure(response, body, f"the request to {operation}", unchanged="")
             return replace(outcome, evidence={"error": sanitise_text(dig(body, "error"))})
         evidence = {"channel": sanitise_text(dig(body, "channel", "id"))}
