@@ -123,7 +123,7 @@ class RunnerService:
             except PortalError as error:
                 if error.status == HTTPStatus.UNAUTHORIZED:
                     raise
-                if str(error) != last_error:
+                if str(error) != last_error:  # log a repeated error only once
                     logger.warning("Could not poll %s; retrying. %s", self._client.url, error)
                 is_connected = False
                 last_error = str(error)
@@ -133,8 +133,9 @@ class RunnerService:
             if not is_connected:
                 self._log_connection(response.get("now"))
             has_new_job = self._accept_jobs(response["jobs"])
-            if is_connected and not has_new_job:
-                # Avoid a busy loop if the portal keeps delivering a job that is dropped.
+            was_long_poll = is_connected
+            if was_long_poll and not has_new_job:
+                # A long poll returns at once if the portal resends a job that this runner drops. Avoid a busy loop.
                 next_poll_at = polled_at + MIN_IDLE_POLL_SECONDS
                 shutdown.wait(next_poll_at - time.monotonic())
             is_connected = True

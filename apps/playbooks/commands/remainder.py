@@ -54,15 +54,15 @@ class _Cut:
 def cut_out(
     markdown: str, commands: Sequence[str], invocations: Sequence[Invocation], step_counts: Mapping[int, int]
 ) -> list[str]:
-    """Remove commands from a manual step, and return the Markdown before, between and after their automated steps.
+    """Remove the commands that are being automated from a step's Markdown, and return the pieces of text around them.
 
-    `invocations` are the parts of the command lines in `commands`: `a && b` has two. `step_counts` maps the index of
-    each invocation to remove to the number of steps that replace it. A section that leaves nothing to do is empty.
+    `commands` are its command lines, and `invocations` their parts (`a && b` has two). `step_counts={1: 2}` removes
+    `invocations[1]`, which two automated steps replace. A piece with no instructions left is an empty string.
     """
     lines = markdown.split("\n")
     spans = locate_commands(lines, commands)
-    removed_invocations = [invocations[index] for index in step_counts]
-    cut_lines = {spans[invocation.line].start for invocation in removed_invocations}
+    command_indexes = [invocations[index].line for index in step_counts]
+    cut_lines = {spans[command_index].start for command_index in command_indexes}
     clause_lines = list(_split_paragraphs(lines, cut_lines))
     writer = _RemainderWriter()
     for entry in _rewrite(clause_lines, commands, invocations, step_counts):
@@ -91,11 +91,11 @@ def locate_commands(lines: Sequence[str], commands: Sequence[str]) -> list[range
     for command in commands:
         needle = LAYOUT_RE.sub("", command)
         start = compact_text.find(needle, cursor)
-        if start == -1:
-            start = cursor  # assume that it directly follows the previous command
+        if start == -1:  # not found, so assume that it directly follows the previous command
+            start = last_offset = cursor
         else:
             cursor = start + len(needle)
-        last_offset = max(start, cursor - 1)  # the command's last character, or `start` if it was not found
+            last_offset = max(start, cursor - 1)  # the needle can be empty
         spans.append(range(get_line_number(start), get_line_number(last_offset) + 1))
     return spans
 
@@ -155,10 +155,8 @@ class _RemainderWriter:
         self.fence = ""
 
     def _cut(self, cut: _Cut) -> None:
-        """Handle a removed command: drop the comment or clause that introduced it, but keep a warning (`caveat`).
-
-        If automated steps replace the command, end the current section of instructions, so that they can follow it.
-        """
+        """Process a removed command. If automated steps replace it, end the current text so that they can follow."""
+        # Drop the comment or clause that introduced the command, but keep any condition or warning (caveat).
         in_code_block = bool(self.fence)
         starts_paragraph = not self.lines or not self.lines[-1].strip()
         if in_code_block:
@@ -182,25 +180,23 @@ class _RemainderWriter:
         start = len(self.code)
         while self.code[start - 1].lstrip().startswith("#"):  # stops at the opening fence, which is the first line
             start -= 1
-        comment = ", ".join(self.code[start:])
+        comment = ", ".join(self.code[start:])  # the commas make each line count as a separate phrase
         if keeps_caveat and _has_caveat(comment):
             return
         del self.code[start:]
 
     def _write_code(self, closing: str = "") -> None:
-        """Append the buffered code block to the output lines. `closing` is its original closing fence.
-
-        The block is dropped if commands were removed from it (`is_cut`) and what remains leaves nothing to do.
-        """
+        """Append the buffered code block to the output lines. `closing` is its original closing fence."""
+        has_removed_commands = self.is_cut
         follows_text = any(self.lines)
-        if not self.is_cut and follows_text:  # the block is intact and still in its context, so copy it unchanged
+        if follows_text and not has_removed_commands:  # intact and still in its context, so copy it unchanged
             self.lines += [*self.code, closing]
             return
 
         code = self.code[1:]  # without the opening fence
-        if self.is_cut:
+        if has_removed_commands:
             code = _remove_described_alternatives(code)
-            if _is_idle(code):
+            if _is_idle(code):  # nothing is left to run, so drop the block and the “Then run:” above it
                 self._remove_lead_in()
                 return
 
@@ -302,31 +298,36 @@ def _iter_command_text(lines: Sequence[str]) -> Iterator[str]:
         is_continued = line.endswith("\\")
 
 
+def _find_paragraph_starts(lines: Sequence[str], standalone_lines: Collection[int]) -> list[int]:
+    """Return the number of each paragraph's first line. Each of `standalone_lines` is a paragraph of its own."""
+    starts = []
+    for number, line in enumerate(lines):
+        follows_break = number == 0 or number - 1 in standalone_lines
+        if follows_break or number in standalone_lines or BLOCK_START_RE.match(line):
+            starts.append(number)
+    return starts
+
+
 def _split_paragraphs(lines: Sequence[str], cut_lines: Collection[int]) -> Iterator[str]:
     """Yield the lines, re-wrapped so that a command can be removed together with the clause that introduces it.
 
-    `cut_lines` are the numbers of the lines with a command to remove. A paragraph that includes one gets one line per
-    clause. A paragraph that ends in a colon may introduce a code block, so it is joined into one line.
+    `cut_lines` are the numbers of the lines with a command to remove.
     """
-    standalone_lines = set()  # code and blank lines, which are never joined with their neighbours
-    paragraph_starts = []
+    standalone_lines = set()  # never joined with their neighbours
     for number, (line, is_code) in enumerate(zip(lines, _mark_code(lines), strict=True)):
-        follows_prose = number > 0 and number - 1 not in standalone_lines
         if is_code or not line.strip() or _is_bare_command(line):
             standalone_lines.add(number)
-            paragraph_starts.append(number)
-        elif not follows_prose or BLOCK_START_RE.match(line):
-            paragraph_starts.append(number)
 
+    paragraph_starts = _find_paragraph_starts(lines, standalone_lines)
     for start, end in pairwise([*paragraph_starts, len(lines)]):
         continuation_lines = [line.strip() for line in lines[start + 1 : end]]
         paragraph = " ".join([lines[start].rstrip(), *continuation_lines])
         if start in standalone_lines:
             yield lines[start]
         elif any(number in cut_lines for number in range(start, end)):
-            yield from _split_clauses(paragraph)
+            yield from _split_clauses(paragraph)  # one line per clause
         elif paragraph.endswith(":"):
-            yield paragraph
+            yield paragraph  # on one line, because it may introduce a code block that is removed
         else:
             yield from lines[start:end]
 
@@ -354,24 +355,25 @@ def _rewrite(
 ) -> Iterator[str | _Cut]:
     """Yield the Markdown lines, with a `_Cut` marker in place of each invocation that is being removed.
 
-    An invocation is one part of a command line such as `a && b`; its `line` is that line's index in `commands`.
-    The keys of `step_counts` are the indexes of the invocations to remove.
+    An invocation is one part of a command line: `a && b` has two. Those whose index is in `step_counts` are removed.
     """
-    spans = locate_commands(lines, commands)
+    spans = locate_commands(lines, commands)  # the Markdown line numbers of each command
     is_code = _mark_code(lines)
     by_first_line: dict[int, dict[int, Invocation]] = defaultdict(dict)
     for index, invocation in enumerate(invocations):
-        first_line = spans[invocation.line].start
+        command_index = invocation.line
+        first_line = spans[command_index].start
         by_first_line[first_line][index] = invocation
 
-    resume_at = 0  # skips the continuation lines of a rewritten command
+    rewritten_until = 0
     for number, line in enumerate(lines):
         line_invocations = by_first_line.get(number, {})
-        if any(index in step_counts for index in line_invocations):
+        has_removal = any(index in step_counts for index in line_invocations)
+        if has_removal:
             *_, last_invocation = line_invocations.values()
-            resume_at = spans[last_invocation.line].stop
+            rewritten_until = spans[last_invocation.line].stop  # the rewrite also replaces continuation lines
             yield from _rewrite_line(line, line_invocations, step_counts, is_code=is_code[number])
-        elif number >= resume_at:
+        elif number >= rewritten_until:
             yield line
 
 
@@ -387,7 +389,10 @@ def _rewrite_line(
     for is_removed, indexes in groupby(invocations, key=lambda index: index in step_counts):
         if is_removed:
             for index in indexes:
-                yield _Cut(has_steps=True, caveat=caveat) if step_counts[index] else _Cut(has_steps=False)
+                if step_counts[index]:
+                    yield _Cut(has_steps=True, caveat=caveat)
+                else:  # removed without a replacement, so no step needs the caveat
+                    yield _Cut(has_steps=False)
             continue
         remaining = [invocations[index] for index in indexes]
         command = join_invocations([*setup, *remaining])

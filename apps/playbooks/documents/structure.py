@@ -36,6 +36,21 @@ OVERVIEW_ROLES = frozenset({Role.CRITERIA, Role.WHEN_NOT, Role.APPROVERS})  # gu
 MAX_LISTED_TITLES = 4
 
 
+def _should_promote(candidate: Section, root: Section) -> bool:
+    """Return True if `candidate` should become a procedure, because the document has no rollback procedure yet."""
+    if candidate.role in STEP_ROLES:  # it is already part of a procedure
+        return False
+    procedures = [section for section in root.walk() if section.role in (Role.PROCEDURE, Role.ALTERNATIVE)]
+    if candidate.role is Role.BACKGROUND:
+        # If the author made one of its numbered steps a procedure, the other steps still need the promotion.
+        own_steps = [child for child in candidate.sections if child.is_numbered]
+        procedures = [section for section in procedures if section not in own_steps]
+    if not procedures:
+        return True
+    has_rollback_procedure = any(section.effects or is_about_rollback(section) for section in procedures)
+    return has_rollback_title(candidate) and not has_rollback_procedure
+
+
 def assign_roles(root: Section, choices: Choices) -> dict[str, ImportQuestion]:
     """Set the role of every section, and return the questions about the outline by ID."""
     assigner = _RoleAssigner(choices)
@@ -44,17 +59,7 @@ def assign_roles(root: Section, choices: Choices) -> dict[str, ImportQuestion]:
     # If no rollback procedure was recognised, promote the likeliest section for which the author chose no role.
     undecided_sections = [section for section in root.walk() if not choices.get_role(section)]
     fallback = _find_likeliest_procedure(undecided_sections)
-    if fallback is None or fallback.role in STEP_ROLES:
-        return assigner.questions
-    procedures = [section for section in root.walk() if section.role in (Role.PROCEDURE, Role.ALTERNATIVE)]
-    if fallback.role is Role.BACKGROUND:
-        # Its numbered subsections do not count. Otherwise, if the author marked one of them as a procedure, the section
-        # would not be promoted and its other steps would be dropped.
-        own_steps = [child for child in fallback.sections if child.is_numbered]
-        procedures = [section for section in procedures if section not in own_steps]
-    has_rollback = any(section.effects or is_about_rollback(section) for section in procedures)
-    is_better_candidate = not procedures or has_rollback_title(fallback)
-    if is_better_candidate and not has_rollback:
+    if fallback is not None and _should_promote(fallback, root):
         assigner.assign(fallback, Role.PROCEDURE)
     return assigner.questions
 
@@ -106,16 +111,16 @@ class _RoleAssigner:
         is_empty = not section.blocks and not section.sections
         if parent.role is Role.GROUP or is_empty:
             return False
+        is_explanatory = bool(section.guidance_role)  # its heading announces something else, such as contacts
         if self._is_chosen_as_steps(parent):
-            # The author's choice covers all subsections, except guidance without any commands.
-            # Guidance is a section whose heading announces something other than steps, such as contacts.
-            return not section.guidance_role or any(part.has_own_commands for part in section.walk())
-        return self._is_in_step(parent) and not section.guidance_role
+            # The author's choice covers every subsection, except explanatory text without commands.
+            return not is_explanatory or any(part.has_own_commands for part in section.walk())
+        return self._is_in_step(parent) and not is_explanatory
 
     def _inherit_guidance(self, section: Section, parent: Section) -> Role:
-        """Return the role of a subsection of guidance, which is text other than steps, such as criteria or contacts.
+        """Return the role of a subsection whose parent is explanatory text, such as criteria or contacts.
 
-        It takes its parent's role, unless its heading indicates a role that makes sense inside that parent.
+        It is the parent's role, unless the subsection's title suggests another that fits there.
         """
         title_role = section.title_role
         if title_role is Role.WHEN_NOT and parent.role is Role.CRITERIA:
@@ -123,35 +128,35 @@ class _RoleAssigner:
         is_chosen_by_author = self.choices.get_role(parent) in GUIDANCE_CATEGORIES
         if title_role is None or is_chosen_by_author:
             return parent.role
+        return title_role if self._fits_in_guidance(section, title_role, parent) else parent.role
 
+    @staticmethod
+    def _fits_in_guidance(section: Section, title_role: Role, parent: Section) -> bool:
+        """Return True if the role that a subsection's title suggests makes sense inside its explanatory parent."""
         if parent.role is Role.BACKGROUND:
             # A top-level background section is an overview, which may list the criteria and the approvers.
             is_in_overview = parent.parent is not None and parent.parent.is_document
-            uses_title_role = is_in_overview and title_role in OVERVIEW_ROLES
-        elif title_role is Role.VERIFICATION:
+            return is_in_overview and title_role in OVERVIEW_ROLES
+        if title_role is Role.VERIFICATION:  # only a checklist's read-only commands become verification steps
             has_checks_to_run = section.has_commands and section.is_read_only
-            uses_title_role = parent.role is Role.CHECKLIST and has_checks_to_run
-        elif title_role is Role.APPROVERS:
-            uses_title_role = not CONDITIONAL_RE.match(section.title)  # “Only after approval” lists no approvers
-        else:
-            uses_title_role = title_role in NESTED_ROLES  # such as contacts, which fit inside any other guidance
-        return title_role if uses_title_role else parent.role
+            return parent.role is Role.CHECKLIST and has_checks_to_run
+        if title_role is Role.APPROVERS:
+            return not CONDITIONAL_RE.match(section.title)  # “Only after approval” lists no approvers
+        return title_role in NESTED_ROLES  # such as contacts, which fit anywhere
 
     def _arrange_shared(self, parent: Section) -> dict[Section, Role]:
-        """Return the roles of the subsections of `parent`, a section whose steps run in several procedures.
-
-        They normally take the parent's role. One that rolls back or destroys something becomes background text and
-        the author is asked about it, unless the author has marked the parent as steps.
-        """
-        is_chosen = self._is_chosen_as_steps(parent)
+        """Return the roles of the subsections of `parent`, a section whose steps run in several procedures."""
+        is_confirmed_by_author = self._is_chosen_as_steps(parent)
         options = [child for child in parent.sections if child.is_option]
         roles = {}
         for child in parent.sections:
-            is_inherited = child.title_role is Role.BACKGROUND and self._inherits_steps(child, parent)
-            counts_as_steps = child.is_numbered or is_inherited
-            if child.title_role in NESTED_ROLES and not counts_as_steps:  # guidance, such as contacts
+            # A title such as “Contacts” marks explanatory text, unless the subsection is evidently a step.
+            is_step_detail = child.title_role is Role.BACKGROUND and self._inherits_steps(child, parent)
+            is_step = child.is_numbered or is_step_detail
+            if child.title_role in NESTED_ROLES and not is_step:
                 roles[child] = child.title_role
-            elif not is_chosen and not child.is_safe_to_share:
+            elif not is_confirmed_by_author and not child.is_safe_to_share:
+                # It rolls back or destroys something, so ask before running it in every procedure.
                 roles[child] = self._ask_about_section(child, Role.BACKGROUND)
             elif child.is_option and len(options) > 1:
                 roles[child] = Role.ALTERNATIVE
@@ -167,7 +172,7 @@ class _RoleAssigner:
         """
         # `sequence` has the subsections that run in order, and `separate` those that exclude each other.
         sequence = set() if parent.role is Role.GROUP else find_sequence(parent)
-        self.numbered_steps |= sequence
+        self.numbered_steps |= sequence  # remembered for when their own subsections are assigned
         candidates = [child for child in parent.sections if child in sequence or may_hold_steps(child, parent)]
         alternatives = self._find_alternatives(parent, candidates, sequence)
         separate = alternatives.sections
@@ -185,18 +190,20 @@ class _RoleAssigner:
             roles = self._arrange_separate(parent, candidates, separate)
         else:
             roles = self._arrange_sequence(parent, candidates, sequence, separate)
+        self._assign_remaining(parent, roles, has_sequence=bool(sequence))
+        overrides = self._separate_rollbacks(parent, roles, alternatives.sections)
+        return roles | overrides
 
-        # The remaining subsections are guidance or background. Ask before leaving out a numbered one among steps.
+    def _assign_remaining(self, parent: Section, roles: dict[Section, Role], *, has_sequence: bool) -> None:
+        """Add the missing subsections to `roles` as explanatory text, then recheck those that are only background."""
         for child in parent.sections:
             roles.setdefault(child, child.guidance_role or Role.BACKGROUND)
             if roles[child] is not Role.BACKGROUND:
                 continue
             if self._inherits_steps(child, parent):
                 roles[child] = Role.STEPS
-            elif sequence and child.is_numbered:
+            elif has_sequence and child.is_numbered:  # its siblings are steps, so ask before leaving it out
                 self._ask_about_section(child, Role.BACKGROUND, QuestionKind.SKIPPED_SECTION)
-        rollback_roles = self._separate_rollbacks(parent, roles, alternatives.sections)
-        return roles | rollback_roles
 
     def _find_alternatives(
         self, parent: Section, candidates: Sequence[Section], sequence: Collection[Section]
@@ -204,6 +211,7 @@ class _RoleAssigner:
         """Return the subsections that may exclude each other, taking the author's choice for `parent` into account."""
         alternatives = find_alternatives(parent, candidates, sequence)
         if not alternatives.sections and self._is_in_step(parent):
+            # Inside a numbered step, a subsection titled “Fallback” may replace the one before it.
             return find_fallbacks(candidates)
         if self._is_chosen_as_one_procedure(parent):
             # The author called this one procedure, so ask before splitting it, unless several headings say “Option”.
@@ -217,15 +225,16 @@ class _RoleAssigner:
     def _separate_rollbacks(
         self, parent: Section, preselected: Mapping[Section, Role], alternatives: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Ask whether subsections that each have rollback commands (`effects`) are alternatives.
+        """If several subsections each roll something back, ask the author whether they are alternatives.
 
-        `preselected` has the roles assigned so far. Returns the roles to override, which is none if they run in order.
+        If they are, return ALTERNATIVE for them and for the `alternatives` found earlier, to override the roles in
+        `preselected`. Otherwise return an empty dict.
         """
         rollbacks = []
         for child in parent.sections:
             is_in_procedure = preselected[child] in (Role.STEPS, Role.ALTERNATIVE)
-            has_other_chosen_role = self.choices.roles.get(child.line) not in (None, Role.ALTERNATIVE)
-            if is_in_procedure and not has_other_chosen_role and child.effects:
+            is_overridden_by_author = self.choices.roles.get(child.line) not in (None, Role.ALTERNATIVE)
+            if is_in_procedure and not is_overridden_by_author and child.effects:  # what its commands roll back
                 rollbacks.append(child)
         are_already_separate = all(preselected[child] is Role.ALTERNATIVE for child in rollbacks)
         if len(rollbacks) < 2 or are_already_separate:
@@ -237,13 +246,13 @@ class _RoleAssigner:
     def _arrange_separate(
         self, parent: Section, candidates: Sequence[Section], separate: Sequence[Section]
     ) -> dict[Section, Role]:
-        """Return the roles of the subsections in `candidates`, given that those in `separate` exclude each other.
+        """Return the roles of the `candidates` subsections, of which those in `separate` are mutually exclusive.
 
-        Also changes the parent's role to GROUP, a container without steps, if it only holds separate procedures.
+        May also change the parent's role to GROUP, a container of procedures.
         """
-        is_preselected_procedure = parent.role is Role.PROCEDURE and not self._is_chosen_as_steps(parent)
-        are_all_options = all(child.is_option for child in separate)
-        if is_preselected_procedure and not has_own_steps(parent) and not are_all_options:
+        is_detected_procedure = parent.role is Role.PROCEDURE and not self._is_chosen_as_steps(parent)
+        are_all_options = all(child.is_option for child in separate)  # “Option A”, “Option B” vary one procedure
+        if is_detected_procedure and not has_own_steps(parent) and not are_all_options:
             parent.role = Role.GROUP
 
         # An alternative shares its parent's steps. An independent procedure does not.
@@ -296,23 +305,29 @@ class _RoleAssigner:
                 follows_steps = True
             else:
                 roles[child] = self._place_beside(child, core_sections)
-
-        # A parent that only wraps one subsection becomes a group, and that subsection becomes the procedure.
-        steps = [child for child in candidates if roles[child] is Role.STEPS]
-        has_single_step = len(steps) == 1 and not options
-        if has_single_step and self._may_become_group(parent, main_sections):
-            parent.role = Role.GROUP
-            roles[steps[0]] = Role.PROCEDURE
+        if not options:
+            self._promote_only_step(parent, candidates, roles, main_sections)
         return roles
 
-    def _may_become_group(self, section: Section, main_sections: Sequence[Section]) -> bool:
-        """Return True if a section that was detected as a procedure may only be a container of procedures.
+    def _promote_only_step(
+        self,
+        parent: Section,
+        candidates: Sequence[Section],
+        roles: dict[Section, Role],
+        main_sections: Sequence[Section],
+    ) -> None:
+        """If `parent` only wraps one subsection of steps, make that the procedure in `roles`, and `parent` a group."""
+        steps = [child for child in candidates if roles[child] is Role.STEPS]
+        if len(steps) == 1 and self._may_become_group(parent, main_sections):
+            parent.role = Role.GROUP
+            roles[steps[0]] = Role.PROCEDURE
 
-        That requires that the author has not marked it as steps, and that its own text has none.
-        """
+    def _may_become_group(self, section: Section, main_sections: Sequence[Section]) -> bool:
+        """Return True if a section detected as a procedure has no steps itself, so may only contain procedures."""
         if section.role is not Role.PROCEDURE or self._is_chosen_as_steps(section) or has_own_steps(section):
             return False
-        if section.has_own_instructions:  # they are only an overview if a subsection has the rollback
+        if section.has_own_instructions:
+            # Its own commands are only an overview if the actual rollback is in one of its main subsections.
             return any(recovers(child) for child in main_sections)
         return True
 
@@ -322,27 +337,24 @@ class _RoleAssigner:
         return question.lines if question and question.answer == IN_ORDER else ()
 
     def _place_beside(self, section: Section, procedures: Sequence[Section]) -> Role:
-        """Return the role of a section that sits next to `procedures` without being one itself.
-
-        Harmless preparation and verification become steps that all those procedures share. Other sections mostly
-        become guidance or background text, and the author is asked about any instructions that this leaves out.
-        """
+        """Return the role of a section that is a sibling of `procedures` but not a procedure itself."""
         assert section.parent is not None
-        is_before = bool(procedures) and section.line < procedures[0].line
+        # Harmless checks and preparation run in every procedure: SHARED in document order, VERIFICATION at the end.
+        precedes_procedures = bool(procedures) and section.line < procedures[0].line
         if section.is_safe_to_share and is_about_rollback(section):
             if section.title_role is Role.VERIFICATION:
-                runs_last = not is_before and section.parent.role in (Role.GROUP, Role.PROCEDURE)
+                runs_last = not precedes_procedures and section.parent.role in (Role.GROUP, Role.PROCEDURE)
                 return Role.VERIFICATION if runs_last else Role.SHARED
-            if is_before and PREPARATION_RE.search(section.title):
+            if precedes_procedures and PREPARATION_RE.search(section.title):
                 return Role.SHARED
 
-        if section.guidance_role:
+        if section.guidance_role:  # the heading announces something other than steps, such as contacts
             return section.guidance_role
         if self._inherits_steps(section, section.parent):
             return Role.STEPS
         if section.is_numbered and any(procedure.is_numbered for procedure in procedures):
             return Role.BACKGROUND  # a later check asks one question about all skipped numbered sections
-        if section.has_instructions:
+        if section.has_instructions:  # do not leave out instructions without asking the author
             self._ask_about_section(section, default=Role.BACKGROUND)
         return Role.BACKGROUND
 
@@ -350,12 +362,14 @@ class _RoleAssigner:
         """Record a question on whether the sections are alternatives, and return its answer or else its default."""
         titles = list_titles([section.title for section in sections])
         text = f"Are {titles} alternatives?"
-        # Default to running them in order if the author called the parent one procedure and no two roll back the same
-        # thing, or if they are the two halves of one rollback: a checkout and its deployment.
-        is_one_procedure = self._is_chosen_as_one_procedure(parent) and not find_same_effect(sections)
+        # Sections that roll back the same thing look like alternatives, even if the author chose one procedure.
+        follows_author_choice = self._is_chosen_as_one_procedure(parent) and not find_same_effect(sections)
+        # “1. Check out the old commit” and “2. Deploy it” are two halves of one rollback.
         are_numbered_steps = all(section in self.numbered_steps for section in sections)
-        is_one_rollback = are_numbered_steps and are_checkout_and_deployment(sections)
-        default = IN_ORDER if is_one_procedure or is_one_rollback else SEPARATE
+        are_halves = are_numbered_steps and are_checkout_and_deployment(sections)
+        default = IN_ORDER if follows_author_choice or are_halves else SEPARATE
+
+        # The question is identified by the parent's line, but refers to the lines of the sections.
         kind = QuestionKind.ALTERNATIVES
         question = self.choices.build_question(kind, sections[0].line, text, default, id_line=parent.line)
         self.questions[question.id] = replace(question, other_lines=tuple(section.line for section in sections[1:]))

@@ -82,17 +82,18 @@ def build_chart(
     their external labels. `now` can move the end of the chart into the past.
     """
     current_time = timezone.now()
-    now = min(now, current_time) if now else current_time
-    until = min(now, incident.resolved_at) if incident.resolved_at else now
+    as_of = min(now, current_time) if now else current_time
+    chart_end = min(as_of, incident.resolved_at) if incident.resolved_at else as_of
     go_live = get_go_live(suspect, incident.started_at) if suspect else None
     released_at = go_live.at if go_live and go_live.is_known else None
+    # Start shortly before the release or the incident, whichever came first.
     first_event_at = min(released_at, incident.started_at) if released_at else incident.started_at
-    since = max(first_event_at - LEAD_IN, until - MAX_CHART_SPAN)
+    chart_start = max(first_event_at - LEAD_IN, chart_end - MAX_CHART_SPAN)
 
     environment = incident.environment
     threshold = environment.error_limit_percent
-    points = get_error_rate_series(environment, since, until)
-    metrics = get_chart_metrics(environment, released_at, now)
+    points = get_error_rate_series(environment, chart_start, chart_end)
+    metrics = get_chart_metrics(environment, released_at, as_of)
     if released_at is None:  # without a release time, there is no baseline from before the release
         metrics = replace(metrics, baseline_error_percent=None, baseline_max_latency_ms=None)
     if metrics.at and _ends_at(points, metrics.at):
@@ -100,12 +101,12 @@ def build_chart(
         points[-1] = (metrics.at, metrics.error_percent)
 
     markers = _build_markers(incident, external)
-    is_release_in_range = released_at is not None and released_at >= since
+    is_release_in_range = released_at is not None and released_at >= chart_start
     if suspect and go_live and is_release_in_range:
         # "rest" is the text that follows the version in the marker's label.
         labels = {"label": "Deployed"} if external else {"label": suspect.version, "rest": go_live.label}
         markers.insert(0, {"at": released_at, "kind": "deployed", **labels})
-    return ChartData(points, markers, threshold, until, metrics)
+    return ChartData(points, markers, threshold, chart_end, metrics)
 
 
 def _ends_at(points: list[Point], time: datetime | None) -> bool:
@@ -116,26 +117,27 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
 
 
 def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
-    """Return chart markers for the incident's latest notable events, oldest first.
-
-    `external` readers see only the kinds that have an external label. For others, a style's `time_query` replaces the
-    event's own time, and hides the marker if it yields null.
-    """
+    """Return chart markers for the incident's latest notable events, oldest first. `external` readers see fewer."""
     if external:
         styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
         time_overrides = []
     else:
         styles = MARKER_STYLES
+        # Some markers use another time than their event's: "Rollback sent" is at the first provider call, if any.
         time_overrides = [When(kind=kind, then=style.time_query) for kind, style in styles.items() if style.time_query]
 
     # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
-    other_members = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
-    marked_events = Event.objects.for_incident(incident.pk).filter(kind__in=styles)
-    other_member_ids = other_members.values_list(Cast("pk", TextField()))
-    marked_events = marked_events.exclude(subject_id__in=other_member_ids)
+    other_runs = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
+    other_run_ids = other_runs.values_list(Cast("pk", TextField()))
     marked_at = Case(*time_overrides, default=F("occurred_at"), output_field=DateTimeField())
-    timed_events = marked_events.annotate(marked_at=marked_at)
-    latest_events = timed_events.filter(marked_at__isnull=False).order_by("-marked_at")[:MAX_MARKERS]
+    latest_events = (
+        Event.objects.for_incident(incident.pk)
+        .filter(kind__in=styles)
+        .exclude(subject_id__in=other_run_ids)
+        .annotate(marked_at=marked_at)
+        .filter(marked_at__isnull=False)
+        .order_by("-marked_at")[:MAX_MARKERS]
+    )
 
     markers: list[dict[str, object]] = []
     for event in reversed(list(latest_events)):

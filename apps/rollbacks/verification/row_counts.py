@@ -33,8 +33,8 @@ COUNT_TIMEOUT_SECONDS = 30
 
 def take_baseline(leased_run: LeasedRun, position: int) -> None:
     """Count database rows before the run changes anything, for the check step at `position` to compare with later."""
-    leased_run.heartbeat.start_phase(COUNT_TIMEOUT_SECONDS)
-    journal = Journal()
+    leased_run.heartbeat.start_phase(COUNT_TIMEOUT_SECONDS)  # keep renewing the lease for at most this long
+    journal = Journal()  # collects the step's log lines
     planned_step = leased_run.planned_steps[position]
     release_baseline = None
     try:
@@ -115,10 +115,14 @@ class CountComparison:
             return f"{self.name}: {_format_rows_are(lost_since_release)} missing since the release ({change_text})."
 
         change_text = f"{self.before:,} before the run, {self.after:,} now"
-        limit = self.max_lost if self.lost else self.max_gained
+        if self.lost:
+            direction = "missing"
+            limit: float | None = self.max_lost
+        else:
+            direction = "new"
+            limit = self.max_gained
         if limit:
             change_text += f"; {limit:g} allowed"
-        direction = "missing" if self.lost else "new"
         return f"{self.name}: {_format_rows_are(abs(self.difference or 0))} {direction} ({change_text})."
 
     def as_json(self) -> StoredComparison:
@@ -198,7 +202,10 @@ def _build_table_row(count: StoredComparison) -> dict[str, str]:
 def _build_comparisons(
     baseline: StepBaseline, after: Mapping[str, int], parameters: Mapping[str, Any]
 ) -> list[CountComparison]:
-    """Compare each row count `after` the run with those from before the run and, if known, before the bad release."""
+    """Compare the current row counts (`after`) with the baseline's, by table.
+
+    The baseline has counts from just before the rollback ("before") and, if known, before the bad release ("released").
+    """
     max_lost = parameters.get("may_lose") or 0
     max_gained = parameters.get("may_gain")
     release_counts = baseline["released"]["counts"] if "released" in baseline else {}

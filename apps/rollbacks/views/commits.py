@@ -49,6 +49,7 @@ def code_changes_preview(request: Request, environment: UUID) -> HttpResponse:
 def _preview(environment: Environment, target_id: str, kind: str) -> CodeChanges | None:
     """Return the stored changes between the live release and the target. Queues a comparison if they are missing."""
     target = _find_target(environment, target_id)
+    # A roll-forward replaces the live release. A rollback may instead replace one that is still rolling out.
     live = environment.live if kind == "forward" else environment.rollback_source(target)
     if target is None or live is None or live == target:
         return None
