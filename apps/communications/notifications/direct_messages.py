@@ -60,11 +60,27 @@ class EventMessage(NamedTuple):
     reason: str
 
 
+def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: str) -> int:
+    """Page the on-call engineer about an escalated approval request. Return the number of pages queued."""
+    pager = find_connection(PAGING_ROLE, event.incident or request, event.organisation_id)
+    if pager is None:
+        return 0
+    # Requests that are decided together have the same `joint_id`, and so cause only one page.
+    deduplication_key = f"called:{request.joint_id or request.pk}"
+    return enqueue(
+        pager,
+        text,
+        reason=deduplication_key,
+        subject=summary[:MAX_SUBJECT_LENGTH],
+        incident=event.incident,
+        approval_request=request,
+    )
+
+
 def notify_of_event(event: Event) -> int:
     """Post an event in chat and notify the people it names on all their channels. Return the number queued.
 
-    If an approval for a P0 or P1 incident escalates, the on-call engineer is also paged. Requests that are decided
-    jointly share one page.
+    If an approval for an urgent incident escalates, the on-call engineer is also paged.
     """
     incident = event.incident
     default_link = incident.get_absolute_url() if incident else reverse("incidents:home")
@@ -76,7 +92,7 @@ def notify_of_event(event: Event) -> int:
 
     related: RelatedObjects = {"incident": incident}
     recipients = _list_recipients(event, subject)
-    scope = incident or subject  # determines which chat and pager connections apply
+    scope = incident or subject  # determines which connections apply
     urgent = is_urgent(incident)
     is_overdue = event.kind in OVERDUE_EVENT_KINDS
     queued_count = 0
@@ -89,11 +105,8 @@ def notify_of_event(event: Event) -> int:
     if isinstance(subject, ApprovalRequest) and is_overdue:
         # Link the notifications below to the request, so that unsent ones are dropped once it is decided.
         related["approval_request"] = subject
-        should_page = urgent and event.kind == events.ESCALATED.name
-        pager = find_connection(PAGING_ROLE, scope, event.organisation_id) if should_page else None
-        if pager:
-            page_key = f"called:{subject.joint_id or subject.pk}"
-            queued_count += enqueue(pager, text, reason=page_key, subject=summary[:MAX_SUBJECT_LENGTH], **related)
+        if urgent and event.kind == events.ESCALATED.name:
+            queued_count += _page_on_call(event, subject, text, summary)
 
     urgent_ids = {person.pk for person in recipients} if urgent else set()
     queued_count += notify_people(
@@ -120,8 +133,8 @@ def post_and_mention(
 ) -> int:
     """Queue a chat message that mentions `people`, and a direct message to each one with a linked account.
 
-    Return the number queued. `reason` is the deduplication key: if the channel message already exists, nothing is sent
-    unless `direct_text` is given. That callback supplies the text of each person's direct message.
+    Return the number queued. `reason` is the deduplication key. By default, direct messages repeat `text`, and are
+    skipped if the chat message is a duplicate. Pass `direct_text` to word them per person and queue them regardless.
     """
     if direct_text is None and Notification.objects.filter(connection=chat, reason=reason).exists():
         return 0
@@ -146,16 +159,18 @@ def post_and_mention(
 def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:
     """Return the event's text and its deduplication key (`reason`).
 
-    A joint approval decides several requests together. Their events get the same key, so only one message is sent.
+    Approval requests with the same `joint_id` are decided together, so their events are merged into one message.
     """
     if not isinstance(subject, ApprovalRequest) or not subject.joint_id:
         return EventMessage(event.text, f"event:{event.pk}")
 
-    # Still send a separate message for each person or, if the event names no one, for each escalation level.
+    # Events about different people, or at different escalation levels, are not merged.
     details = RecipientDetails.parse(event.details)
-    escalation_minutes = "" if details.escalated_after_minutes is None else details.escalated_after_minutes
-    discriminator = details.person_id or escalation_minutes
-    deduplication_key = f"{subject.joint_id}:{event.kind}:{discriminator}"
+    deduplication_key = f"{subject.joint_id}:{event.kind}:"
+    if details.person_id:
+        deduplication_key += str(details.person_id)
+    elif details.escalated_after_minutes is not None:
+        deduplication_key += str(details.escalated_after_minutes)
     digest = sha256(deduplication_key.encode()).hexdigest()[:32]  # short enough for `Notification.reason`
 
     values = {**event.details, "actor": event.actor_name, "title": subject.decision_title}

@@ -48,7 +48,10 @@ def _describe_overlap(connection: Connection, shared_use: AccountUse) -> str:
 
 
 def _has_certain_match(connection: Connection, shared_use: AccountUse) -> bool:
-    """Return True if an account matches production's through a wildcard or a directly comparable identifier."""
+    """Return True if the connection definitely shares an account with production.
+
+    `is_same` alone is not proof: it also assumes a match if one account is known only by ID and the other by name.
+    """
     for account in get_target_accounts(connection):
         for production_account in shared_use.accounts:
             if not account.is_same(production_account):

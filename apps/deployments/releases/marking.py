@@ -17,9 +17,9 @@ from apps.timeline.models import Event
 
 @transaction.atomic
 def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
-    """Mark a deployment as a valid rollback target, and clear the rolled-back and known-bad verdicts that apply to it.
+    """Mark a deployment as a valid rollback target, and clear its verdicts (marks of rolled back or known bad).
 
-    A verdict inherited from another image of the same commit is lifted only for this image.
+    Other images built from the same commit keep their own verdicts.
     Raises InvalidInputError, or ForbiddenError unless `by` may clear every verdict.
     """
     permissions.may_register(by, deployment).raise_if_denied()
@@ -70,16 +70,17 @@ def get_known_bad_reason(deployment: Deployment) -> str:
 
 
 def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> PermissionResult:
-    """Check whether the person may clear a verdict by marking this deployment as known good.
+    """Check whether the person may clear a verdict (rolled back or known bad) by marking this deployment as good.
 
-    A verdict is a rolled-back or known-bad mark from some environment. Marking a production deployment can always clear
-    a non-production verdict, but never the reverse. Otherwise the person needs permission in the verdict's environment.
+    Production outranks other environments. Between environments of equal rank, the person needs permission in the one
+    where the verdict was recorded.
     """
-    is_from_production = verdict.environment.is_production
-    is_in_production = deployment.environment.is_production
-    if is_in_production and not is_from_production:
+    verdict_in_production = verdict.environment.is_production
+    deployment_in_production = deployment.environment.is_production
+    if deployment_in_production and not verdict_in_production:
         return ALLOWED
-    if is_in_production == is_from_production and permissions.may_register(person, verdict.environment):
+    has_equal_rank = deployment_in_production == verdict_in_production
+    if has_equal_rank and permissions.may_register(person, verdict.environment):
         return ALLOWED
     redacted_verdict = verdict.redact(permissions.get_release_visibility(person))
     return deny(
@@ -89,11 +90,13 @@ def _may_clear(person: Person, deployment: Deployment, verdict: Verdict) -> Perm
 
 
 def _lock_with_release(deployment: Deployment) -> Deployment:
-    """Lock the deployment and the others of its release and commit in a fixed order, and return a fresh copy."""
-    release = Release.objects.filter(deployments=deployment)
-    commit = release.exclude(commit="").values("commit")
-    builds = Release.objects.filter(service=deployment.service_id, commit__in=commit)
-    related = Deployment.objects.filter(Q(pk=deployment.pk) | Q(release__in=release) | Q(release__in=builds))
+    """Lock this deployment and all others that share its release or its commit, and return it reloaded."""
+    own_release = Release.objects.filter(deployments=deployment)
+    commit = own_release.exclude(commit="").values("commit")
+    same_commit_releases = Release.objects.filter(service=deployment.service_id, commit__in=commit)
+    related = Deployment.objects.filter(
+        Q(pk=deployment.pk) | Q(release__in=own_release) | Q(release__in=same_commit_releases)
+    )
     list(related.select_for_update(no_key=True).order_by("pk").values_list("pk"))  # evaluated to take the locks
     return Deployment.objects.select_related("service", "environment").get(pk=deployment.pk)
 

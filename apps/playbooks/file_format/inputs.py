@@ -76,15 +76,22 @@ def _parse_number(text: str) -> int | float:
     return float(text) if "." in text else int(text)
 
 
+def _should_use_default(declaration: Input, raw_value: object) -> bool:
+    """Return True if no value was submitted, or a blank was submitted for an input that cannot be cleared."""
+    if raw_value is None:
+        return True
+    is_blank = isinstance(raw_value, str) and not raw_value.strip()
+    if not is_blank:
+        return False
+    # A placeholder default such as `<REVISION>` must stay visible in a command until the operator replaces it.
+    has_placeholder_default = bool(BLANK_DEFAULT_RE.fullmatch(str(declaration.default)))
+    return declaration.kind is InputKind.CHOICE or has_placeholder_default
+
+
 def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
     """Return the submitted value, or else the default, validated for the input's kind. Raises `ParseError`."""
     kind = declaration.kind
-    # A placeholder default such as `<REVISION>` must stay visible in a command until the operator replaces it.
-    has_placeholder_default = BLANK_DEFAULT_RE.fullmatch(str(declaration.default))
-    cannot_be_cleared = kind is InputKind.CHOICE or has_placeholder_default
-    is_blank = isinstance(raw_value, str) and not raw_value.strip()
-    reverts_to_default = is_blank and cannot_be_cleared
-    if raw_value is None or reverts_to_default:
+    if _should_use_default(declaration, raw_value):
         raw_value = declaration.default
     if raw_value in (None, "", [], ()):
         if declaration.required:

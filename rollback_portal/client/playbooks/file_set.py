@@ -80,7 +80,9 @@ class FileSet:
                 continue
             if remote["retired_at"] or slug in local_slugs:
                 continue
-            if last_push["path"] not in unidentified_paths and self._is_in_folders(last_push):
+            if last_push["path"] in unidentified_paths:
+                continue
+            if self._is_in_folders(last_push):
                 missing.append({"slug": slug, "path": last_push["path"]})
         return missing
 
@@ -145,18 +147,15 @@ def get_organisation(remotes: Mapping[str, RemoteFile]) -> str:
 
 
 def _find_base_version(file: LocalFile, remote: RemoteFile) -> str | None:
-    """Return the portal version that the local file is based on, or None if that is unknown.
-
-    This is normally the version recorded by the last pull. If the playbook was edited in the portal after its last
-    push, the file's text is checked first for evidence of those edits.
-    """
+    """Return the version of the portal's playbook that the local file was edited from, or None if it is unknown."""
     last_push = remote["source"]
     if last_push and last_push["edited_in_portal"]:
+        # Someone edited the playbook in the portal after it was pushed. Check whether the file has those edits.
         if is_same_text(file.text, last_push["content"]):
-            return None  # unchanged since the push, so it lacks the portal's edits whatever the last pull recorded
-        # If merging the portal's edits changes nothing, the file already includes them.
+            return None  # it does not, so the version recorded by the last pull cannot be trusted
+        # If merging the edits changes nothing, the file already has them.
         merged = merge(last_push["content"], file.text, remote["content"])
         if not merged.has_conflicts and is_same_text(merged.text, file.text):
             return remote["version"]
-    pulled = state.read_state(file.path)
-    return pulled.version if pulled else None
+    last_pull = state.read_state(file.path)
+    return last_pull.version if last_pull else None

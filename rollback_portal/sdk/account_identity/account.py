@@ -52,10 +52,7 @@ class Account:
         return shares_identifier or not self.is_comparable(other)
 
     def is_comparable(self, other: Account) -> bool:
-        """Return True if both have an identifier of the same type.
-
-        An id cannot be compared with a name, so they may be the same account until the provider reports both.
-        """
+        """Return True if both accounts have an identifier of the same type, such as two IDs or two names."""
         own_types = {name_type for name_type, _ in self.names}
         return any(name_type in own_types for name_type, _ in other.names)
 
@@ -125,25 +122,26 @@ def _normalise_embedded_urls(text: str) -> str:
     return EMBEDDED_URL_RE.sub(lambda match: normalise_url(match[0]), text)
 
 
-def _normalise_authority(parts: SplitResult) -> str:
-    """Return `host[:port]` with a canonical host and without the default port. Raises ValueError.
-
-    An IPv6 address is returned without brackets. Stored accounts have that form, so it is accepted as input too.
-    """
-    _, _, authority = parts.netloc.rpartition("@")
-    is_bare_ipv6 = "[" not in authority and authority.count(":") > 1  # urlsplit() cannot parse this form
-    if not is_bare_ipv6:
-        # This strips the brackets from an IPv6 host, so both IPv6 forms continue below.
-        authority = _normalise_host(parts.hostname or "") + _format_port(parts)
-    is_ipv6 = authority.count(":") > 1
-    if not is_ipv6:
-        return authority
-
-    # Without brackets, a port looks like part of the address. Split it off only if the whole is not an address.
+def _normalise_ipv6_authority(authority: str) -> str:
+    """Normalise an IPv6 `address[:port]` that has no brackets."""
+    # A port looks like part of the address, so split it off only if the whole string is not a valid address.
     with suppress(ValueError):
         return _normalise_host(str(IPv6Address(authority)))
     host, _, port = authority.rpartition(":")
     return f"{_normalise_host(host)}:{port}"
+
+
+def _normalise_authority(parts: SplitResult) -> str:
+    """Return `host[:port]` with a canonical host, no IPv6 brackets and no default port. Raises ValueError."""
+    _, _, raw_authority = parts.netloc.rpartition("@")
+    # A URL that is already normalised has no brackets, so `parts.hostname` would misread its IPv6 address.
+    is_unbracketed_ipv6 = "[" not in raw_authority and raw_authority.count(":") > 1
+    if is_unbracketed_ipv6:
+        return _normalise_ipv6_authority(raw_authority)
+
+    authority = _normalise_host(parts.hostname or "") + _format_port(parts)
+    is_ipv6 = authority.count(":") > 1
+    return _normalise_ipv6_authority(authority) if is_ipv6 else authority
 
 
 def _normalise_host(host: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 from apps.providers.adapters.supabase import client, limits, progress
@@ -91,10 +92,18 @@ def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResu
     return CheckResult(True, f"All {len(health_by_service)} services are healthy.", tuple(lines), as_of=now)
 
 
+def _get_latest_restore_point(
+    backup_catalog: client.BackupCatalog, daily_backups: Sequence[client.DailyBackup]
+) -> datetime | None:
+    """Return the end of the point-in-time recovery window or the newest daily backup's time, whichever is later."""
+    timestamps = [backup_catalog.latest, *(backup.created_at for backup in daily_backups)]
+    return max((timestamp for timestamp in timestamps if timestamp), default=None)
+
+
 def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
-    """Pass if a daily backup or recovery window exists and the latest is no older than `max_age_hours`."""
+    """Pass if a daily backup or point-in-time recovery (PITR) can restore data at most `max_age_hours` old."""
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
-    lines = []
+    lines = []  # the status and text of each way to restore
     if backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest:
         earliest = limits.format_timestamp(backup_catalog.earliest)
         latest = limits.format_timestamp(backup_catalog.latest)
@@ -107,9 +116,7 @@ def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | 
 
     now = datetime.now(UTC)
     if max_age_hours is not None:
-        latest_daily_at = completed_backups[0].created_at if completed_backups else None
-        backup_times = [timestamp for timestamp in (backup_catalog.latest, latest_daily_at) if timestamp]
-        latest_at = max(backup_times, default=None)
+        latest_at = _get_latest_restore_point(backup_catalog, completed_backups)
         if latest_at is None or now - latest_at > timedelta(hours=max_age_hours):
             text = f"No backup from the last {max_age_hours:g} hours. Latest: {_format_backup_time(latest_at)}."
             return CheckResult(False, text, (("failed", text), *lines), as_of=now)

@@ -77,7 +77,7 @@ class MemberForm(forms.Form):
             self.keeps_release = definition.keeps_release
 
         self.values = {**self._get_defaults(), **values}
-        if self.selected_target:  # normalise a provider reference or a former ID to the ID that the choices use
+        if self.selected_target:  # the submitted value may be an alias, but the field's choices are primary keys
             self.values["target"] = str(self.selected_target.deployment.pk)
         self.unstored_releases = self._list_unstored_releases()  # targets that only the hosting provider knows of
 
@@ -136,13 +136,14 @@ class MemberForm(forms.Form):
 
     @property
     def detail_fields(self) -> list[forms.BoundField]:
-        """The playbook's inputs and, unless the target is eligible, the reason for choosing it."""
+        """The playbook's input fields, and the field for justifying the target release if it applies."""
         target = self.selected_target
-        has_eligible_target = target is not None and target.is_eligible
-        is_reason_in_use = self.values.get("reason") or "reason" in self.errors
-        shows_reason = is_reason_in_use or not has_eligible_target
+        needs_reason = target is None or not target.is_eligible
+        has_reason_or_error = self.values.get("reason") or "reason" in self.errors
         fields = [field for field in self if field.name.startswith("input-")]
-        if shows_reason and not self.keeps_release:
+        if self.keeps_release:  # the playbook has no target release
+            return fields
+        if needs_reason or has_reason_or_error:
             fields.append(self["reason"])
         return fields
 
@@ -180,11 +181,11 @@ class MemberForm(forms.Form):
         }
 
     def _list_unstored_releases(self) -> list[HostedDeployment]:
-        """Return the hosting provider's unregistered releases, if the user asked for them or has selected one."""
+        """Return the releases that only the hosting provider knows of, if the user asked for them or selected one."""
         if self.keeps_release:  # the playbook does not change the release, so it needs no target
             return []
-        has_unregistered_target = self.values["target"] and self.selected_target is None
-        if self.values.get("include_unregistered") or has_unregistered_target:
+        is_target_unknown_to_portal = self.values["target"] and self.selected_target is None
+        if self.values.get("include_unregistered") or is_target_unknown_to_portal:
             return list_unstored_releases(self.environment)
         return []
 
@@ -193,10 +194,11 @@ class MemberForm(forms.Form):
 
 
 def _list_targets(incident: Incident, environment: Environment) -> list[Target]:
-    """Return the selectable rollback targets. They include the live release only during the rollout of another."""
-    can_undo_rollout = environment.desired_id is not None and environment.desired_id != environment.live_id
+    """Return the releases that the user can roll back to."""
+    # While another release is rolling out, choosing the live release undoes that rollout.
+    is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
     targets = list_targets(environment, incident.started_at, query_host=False)
-    return [target for target in targets if can_undo_rollout or not target.is_live]
+    return [target for target in targets if is_rolling_out or not target.is_live]
 
 
 def _has_identifier(target: Target, identifier: str) -> bool:

@@ -33,11 +33,21 @@ def select_listed(cluster: ObjectReader, removed: Sequence[Resource], parameters
     return [item for item in removed if cluster.identifier(item) in (parameters.get(DELETES.name) or ())]
 
 
-def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> ResolvedParameters:
-    """Plan the deletion of the objects that the target revision lacks, with warnings and data losses.
+def _list_undo_deletes(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> list[str]:
+    """Return the objects that a rollback from `current` to `target` creates, and that undoing it may delete.
 
-    Also lists the objects that undoing the rollback may delete. Raises ProviderError.
+    An undo has no data loss confirmation, so objects that may hold data, including custom resources, are left out.
     """
+    resources = removed_objects(cluster, current=target, target=current)  # an undo runs in the opposite direction
+    return [
+        cluster.identifier(resource)
+        for resource in resources
+        if not _data_in(resource) and not _is_custom_resource(resource)
+    ]
+
+
+def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> ResolvedParameters:
+    """Plan which objects a Helm rollback and its undo delete, with warnings and data losses. Raises ProviderError."""
     deletes, findings, losses = [], [], []
     for item in removed_objects(cluster, current, target):
         identifier = cluster.identifier(item)
@@ -62,12 +72,7 @@ def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Re
         if data := _data_in(live_object):
             losses.append(f"{identifier} will be deleted, along with {data}.")
 
-    # An undo has no data loss confirmation, so it must not delete anything that may hold data.
-    added_objects = removed_objects(cluster, current=target, target=current)
-    undo_deletes = [
-        cluster.identifier(item) for item in added_objects if not _data_in(item) and not _is_custom_resource(item)
-    ]
-
+    undo_deletes = _list_undo_deletes(cluster, current, target)
     parameters = {}
     if deletes:
         parameters[DELETES.name] = sorted(deletes)
