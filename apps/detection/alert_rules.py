@@ -137,10 +137,14 @@ def match_alert(rules: Iterable[AlertRule], connection_id: UUID, labels: Mapping
         outcome = AlertOutcome.ARCHIVED if best_rule.environment.archived_at else AlertOutcome.INCIDENT
         return RuleMatch(outcome, best_rule)
 
-    # The closest rule has the fewest mismatched labels, and then the most labels.
-    closest = min(candidates, key=lambda rule: (len(compare_labels(rule, labels)), -len(rule.labels)))
+    closest = _find_closest_rule(candidates, labels)
     outcome = AlertOutcome.MONITORING_FAILURE if is_monitoring_failure else AlertOutcome.LABEL_MISMATCH
     return RuleMatch(outcome, mismatch={"rule": str(closest.pk), "labels": compare_labels(closest, labels)})
+
+
+def _find_closest_rule(rules: Iterable[AlertRule], labels: Mapping[str, str]) -> AlertRule:
+    """Return the rule with the fewest mismatched labels. The rule with the most labels wins a tie."""
+    return min(rules, key=lambda rule: (len(compare_labels(rule, labels)), -len(rule.labels)))
 
 
 def compare_labels(rule: AlertRule, labels: Mapping[str, str]) -> list[LabelMismatch]:

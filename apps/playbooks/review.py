@@ -51,7 +51,7 @@ class OpenReview:
     @cached_property
     def reviewer_names(self) -> list[str]:
         """The names of the users who can give a missing approval. One query."""
-        slots = list_open_slots(self.approval_request)
+        slots = list_open_slots(self.approval_request)  # one per missing approval, with the roles that may give it
         accepts_any_role = any(not slot.roles for slot in slots)
         slot_roles = [role for slot in slots for role in slot.roles]
         roles = [] if accepts_any_role else slot_roles  # an empty list does not filter by role
@@ -61,7 +61,7 @@ class OpenReview:
 
 
 def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> ApprovalRequest | None:
-    """Create an approval request for the reviewers, or for those that a stricter rule requires.
+    """Request approval to publish a draft revision.
 
     Returns None if no approval is needed or SYSTEM publishes. The caller must hold the playbook's row lock. Raises
     `ApplicationError` if a request is already open or there is no other eligible approver.
@@ -81,7 +81,7 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
     approval_request = lifecycle.request_approval(
         organisation=playbook.organisation,
         kind=APPROVAL_KIND,
-        title=f"Publish revision {revision.number} of {playbook.name}"[:300],
+        title=f"Publish revision {revision.number} of {playbook.name}"[:300],  # the column's max_length
         url=reverse("playbooks:revision", args=[playbook.slug, revision.number]),
         subject=revision,
         requester=by,
@@ -89,7 +89,7 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
         rule_reason=revision.comment[:300],
         **policy_decision.as_request_kwargs(),
     )
-    if weakening:  # mark the request as a change to approval controls
+    if weakening:  # flag the request as one that relaxes approval requirements; the change has no arguments
         store_change(approval_request, APPROVAL_KIND, {})
     return approval_request
 
@@ -101,16 +101,22 @@ def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
 
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
-    """Decide who must approve publication. `weakening` describes how the draft relaxes its approvals, or is empty."""
+    """Decide who must approve publishing the draft.
+
+    `weakening` describes how the draft relaxes the playbook's approval requirements. It is empty if it does not.
+    """
     requirement: ApprovalRequirement = {"all_of": list_reviewer_roles(revision, playbook)}
     # Weakening needs an extra approver, but only if there is one other than the publisher.
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
-    names_approvers = any(requirement.values())
-    # This rule is a minimum (`floor`) that stricter rules override. If it names no approvers, it is only a `fallback`
-    # for when no other rule matches.
+    is_requirement_empty = not any(requirement.values())
     default_rule = SubjectPolicy(
-        DEFAULT_RULE_NAME, requirement, DUE_MINUTES, EXPIRES_MINUTES, fallback=not names_approvers, floor=True
+        DEFAULT_RULE_NAME,
+        requirement,
+        DUE_MINUTES,
+        EXPIRES_MINUTES,
+        fallback=is_requirement_empty,  # a fallback applies only if none of the organisation's rules matches
+        floor=True,  # any stricter rule overrides this one
     )
     return evaluate_policy(
         playbook.organisation_id,
@@ -201,6 +207,7 @@ def list_open_reviews(playbooks: Collection[Playbook]) -> list[OpenReview]:
     reviews = []
     for revision in revisions.defer("content"):
         approval_request = requests_by_revision[str(revision.pk)]
+        # An open slot is a required approval that nobody has given yet. Several may have the same label.
         slot_labels = dict.fromkeys(_describe_slot(slot, role_names) for slot in list_open_slots(approval_request))
         awaited_roles = join_names(list(slot_labels), "and")
         reviews.append(OpenReview(approval_request, revision, awaited_roles))

@@ -237,8 +237,7 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc
     if user is None:
         raise SignInRejectedError(deactivated_message)
     if user.is_email_unverified:
-        # Whoever had the invite link may have set the account's credentials. Revoke them now, because the group sync
-        # below grants roles without anyone's approval.
+        # Someone else with the invite link may have set this account's credentials. Revoke them before granting roles.
         reclaim_account(user)
     is_first_sign_in = not sociallogin.is_existing and not user.has_usable_password()
     if is_first_sign_in:  # for a user with exactly one invitation, signing in implies accepting it
@@ -287,19 +286,20 @@ def _link_account(sociallogin: SocialLogin, user: User, people: list[Person]) ->
 
 
 def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, claims: oidc_claims.Claims) -> None:
-    """Accept the reauthentication only if the provider authenticated the same user after our redirect."""
+    """Record a reauthentication if the SSO provider made the current user sign in again after our redirect.
+
+    If the provider cannot prove that, the user must use a local MFA factor instead, and may now enrol their first one.
+    """
     if not request.user.is_authenticated or sociallogin.user != request.user:
         raise SignInRejectedError("The SSO account does not match the signed-in user. Nothing was changed.")
 
     auth_time = oidc_claims.get_auth_time(claims)
     redirected_at = float(sociallogin.state.get("begun_at", time.time()))
-    provider_can_prompt = get_config().supports_reauthentication
-    if auth_time is None or not provider_can_prompt:
-        # This provider cannot prove a fresh sign-in, so the user needs a local MFA factor to reauthenticate.
-        # Allow them to enrol their first one for a short time, even if this attempt is rejected below.
-        reauthentication.store_sso_identification(request)
-    if not provider_can_prompt:
+    if not get_config().supports_reauthentication:
+        reauthentication.store_sso_identification(request)  # briefly allows MFA enrolment
         return
+    if auth_time is None:
+        reauthentication.store_sso_identification(request)  # allows enrolment despite the rejection below
     if auth_time is None or auth_time < redirected_at - MAX_CLOCK_SKEW_SECONDS:
         raise SignInRejectedError(
             "Reauthentication failed because the identity provider did not confirm a new sign-in. Nothing was changed."

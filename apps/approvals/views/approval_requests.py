@@ -40,7 +40,7 @@ def approval_request_list(request: Request) -> HttpResponse:
         for approval_request in lifecycle.get_open_requests(request.organisation.pk)
         if can_see(request.person, approval_request) and may(request.person, SEE_INTERNAL, approval_request)
     ]
-    # Requests that share one joint approval are listed once. `awaiting_vote` comes first, so that its entries are kept.
+    # Requests that are approved together are listed once. The first is kept, so `awaiting_vote` takes precedence.
     distinct_requests = keep_one_per_decision([*awaiting_vote, *visible_requests])
     other_requests = [candidate for candidate in distinct_requests if candidate not in awaiting_vote]
     recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
@@ -49,7 +49,7 @@ def approval_request_list(request: Request) -> HttpResponse:
         "other_requests": other_requests,
         "recent_votes": recent_votes,
         "acknowledgements": list(acknowledgements.get_pending_for_person(request.person)),
-        "unreviewed_session": _find_session_to_review(request.person),
+        "unreviewed_session": _find_session_to_review(request.person),  # a break-glass session
         "now": database_now(),
     }
     return render(request, "approvals/request_list.html", context)
@@ -68,7 +68,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
         return redirect(approval_request.url)
     context = {
         **build_decision_context(request, approval_request),
-        "section": build_section(approval_request, request.person),
+        "section": build_section(approval_request, request.person),  # extra content from the app that made the request
     }
     return render(request, "approvals/request_detail.html", context)
 

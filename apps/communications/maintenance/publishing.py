@@ -33,7 +33,7 @@ class Announcement:
             "text": self.text,
             "starts_at": self.starts_at,
             "ends_at": self.ends_at,
-            "parts": self.component_ids,
+            "parts": self.component_ids,  # the legacy name for status page components
         }
 
 

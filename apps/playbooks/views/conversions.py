@@ -58,12 +58,13 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
     try:
         if request.method == "GET":
             return _render_picker(request, playbook, content, position, form)
-        if not form.is_valid():
-            return _render_picker(request, playbook, content, position, form, status=422)
-        try:
-            return _convert(request, playbook, position, form)
-        except InvalidInputError as error:
-            return _render_picker(request, playbook, content, position, form, error, status=422)
+        input_error = None
+        if form.is_valid():
+            try:
+                return _convert(request, playbook, position, form)
+            except InvalidInputError as error:
+                input_error = error
+        return _render_picker(request, playbook, content, position, form, input_error, status=422)
     except ApplicationError as error:  # rendering the picker can fail too, for example if the step is not manual
         return redirect_with_error(request, slug, error)
 
@@ -86,9 +87,9 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
 
 
 def add_conversion_context(context: dict[str, Any], request: Request, playbook: Playbook, content: str) -> None:
-    """Add the actions that can automate each manual step to the step editor's context.
+    """Add automation suggestions (`offers`) to each manual step in the step editor's context.
 
-    If the open step came from the user's latest manual-to-automated conversion, also add what is needed to undo it.
+    If the user has just automated the step being edited, also add what the page needs to undo that.
     """
     steps = parse(content).steps
     for row, step in zip(context["steps"], steps, strict=False):  # there are no rows while the form's input is invalid

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from uuid import UUID
 
 from django.urls import reverse
 
@@ -38,9 +39,9 @@ DRY_RUN_INSTRUCTION = "Fix this problem or edit the playbook, then confirm it wi
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Yield the playbook's problems, or one ready result. Without a target, nothing is planned."""
+    """Check that the default playbook can be planned. Yield its problems or, if it has none, one overall result."""
     definition = context.definition
-    plan = context.plan
+    plan = context.plan  # None if there is no release to roll back to, or the planner crashed
     if definition is None:
         yield _build_missing_result(context)
         return
@@ -69,23 +70,18 @@ def _build_missing_result(context: CheckContext) -> CheckResult:
 
 
 def _check_selection(context: CheckContext, definition: Definition) -> CheckResult | None:
-    """Return a problem if `definition` was selected only because the team's intended playbook cannot run here."""
+    """Return a problem if the default playbook, `definition`, is a substitute for one that cannot run here."""
     environment = context.environment
     service_slugs = environment.service.known_slugs
     registered_slug = environment.live.playbook if environment.live else ""
     if registered_slug == definition.slug:
         return None
 
-    # The intended playbook is the one registered for the live release or, in production, one written for the service.
-    is_generic = service_slugs.isdisjoint(definition.fits.services)
-    prefers_service_playbook = environment.is_production and is_generic
-    for playbook, other_definition, missing_roles in list_with_missing_roles(context.incident, "rollback"):
-        if not missing_roles:  # it has all its connections, so that is not why it was passed over
+    # Look for a playbook that would have been the default, but for a missing connection.
+    for playbook, candidate, missing_roles in list_with_missing_roles(context.incident, "rollback"):
+        if not missing_roles:
             continue
-        names_service = any(slug in service_slugs for slug in other_definition.fits.services)
-        replaces_release = not other_definition.keeps_release
-        is_better_fit = prefers_service_playbook and names_service and replaces_release
-        if playbook.slug == registered_slug or is_better_fit:
+        if playbook.slug == registered_slug or _is_better_fit(context, candidate, definition):
             roles = join_names([ROLES[role] for role in missing_roles], "and")
             fix = Fix(f"Add the missing connections to the environment: {roles}.", context.settings_url)
             return _build_selection_result(context, f"“{playbook.name}” lacks a connection.", fix)
@@ -97,6 +93,16 @@ def _check_selection(context: CheckContext, definition: Definition) -> CheckResu
         fix = Fix("Publish a rollback playbook that applies to this service.", reverse("playbooks:list"))
         return _build_selection_result(context, "The available playbooks apply only to other services.", fix)
     return None
+
+
+def _is_better_fit(context: CheckContext, candidate: Definition, default: Definition) -> bool:
+    """In production, prefer a playbook that is written for the service and replaces its release to a generic one."""
+    if not context.environment.is_production or candidate.keeps_release:
+        return False
+    service_slugs = context.environment.service.known_slugs
+    candidate_names_service = any(slug in service_slugs for slug in candidate.fits.services)
+    default_names_service = any(slug in service_slugs for slug in default.fits.services)
+    return candidate_names_service and not default_names_service
 
 
 def _build_selection_result(context: CheckContext, reason: str, fix: Fix) -> CheckResult:
@@ -137,14 +143,9 @@ def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> C
     if isinstance(refusal, StepRejectedError):
         connection = _get_connection(context, refusal.connection_id)
         connection_result = build_connection_result(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, connection)
-        # `root_causes` has the connection's cause if an earlier check traced its failures to something else.
-        is_connection_problem = refusal.is_access_failure or connection_result.cause in context.root_causes
-        # The only other reason for a rejected step that an earlier check can explain is a missing backup.
-        likely_cause = connection_result.cause if is_connection_problem else get_missing_backup_cause(connection.pk)
-        explanation = _find_earlier_result(context, likely_cause)
-        if explanation:
-            message = f"{explanation.message} {REFUSAL_MESSAGE}"
-            return replace(explanation, state=ReadinessState.NOT_READY, message=message)
+        if earlier_result := _find_rejection_reason(context, refusal, connection.pk, connection_result.cause):
+            message = f"{earlier_result.message} {REFUSAL_MESSAGE}"
+            return replace(earlier_result, state=ReadinessState.NOT_READY, message=message)
         if refusal.is_access_failure:
             return connection_result
 
@@ -152,19 +153,34 @@ def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> C
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, cause, _build_dry_run_fix(context))
 
 
+def _find_rejection_reason(
+    context: CheckContext, refusal: StepRejectedError, connection_id: UUID, connection_cause: str
+) -> CheckResult | None:
+    """Return the earlier check result that explains a rejected step: a broken connection, or else a missing backup.
+
+    `connection_cause` is the key under which checks report failures of the step's connection.
+    """
+    has_known_fault = connection_cause in context.root_causes  # such as a problem with the connection's runner
+    if refusal.is_access_failure or has_known_fault:
+        return _find_earlier_result(context, connection_cause)
+    return _find_earlier_result(context, get_missing_backup_cause(connection_id))
+
+
 def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckResult:
-    """Report a step whose state could not be read during planning, under an earlier check if one explains it."""
+    """Report that the planner could not read a step's current state from its provider."""
     step = failed_read.step
     connection = _get_connection(context, step["connection"]["id"])
     message = f"Step {step['position']} ({step['name']}): {failed_read.message}"
-    # A connection failure may pass by itself, unless it is about credentials, permissions or a quota.
-    is_transient = is_access_failure(failed_read.cause) and failed_read.cause.category not in FIXABLE_CATEGORIES
+    is_connection_failure = is_access_failure(failed_read.cause)
+    # Fixable failures (credentials, permissions, quotas) persist until someone acts. Others may clear by themselves.
+    is_transient = is_connection_failure and failed_read.cause.category not in FIXABLE_CATEGORIES
     state = ReadinessState.UNKNOWN if is_transient else ReadinessState.AT_RISK
 
     connection_result = build_connection_result(CheckName.PLAYBOOK, state, message, connection)
-    if explanation := _find_earlier_result(context, connection_result.cause):
-        return replace(explanation, state=state)  # merged with the earlier result, so the worse state counts
-    if is_access_failure(failed_read.cause):
+    if earlier_result := _find_earlier_result(context, connection_result.cause):
+        # Another check has reported this connection. Repeat its result; duplicates are merged to the worse state.
+        return replace(earlier_result, state=state)
+    if is_connection_failure:
         return connection_result
     cause = f"step_unreadable:{connection.pk}"
     return CheckResult(CheckName.PLAYBOOK, state, message, cause, _build_dry_run_fix(context))
@@ -181,13 +197,13 @@ def _find_earlier_result(context: CheckContext, cause: str) -> CheckResult | Non
 
 
 def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | None:
-    """Return an unknown result if something that can refuse a proposal was not checked."""
+    """Return an UNKNOWN result if the plan could only be partly checked, so a real rollback may still be refused."""
     code = "plan_unchecked"
     if context.needs_download:
-        code = "target_not_downloaded"  # the target check's cause
+        code = "target_not_downloaded"  # the check of the target release reports the same code
         reason = "the target would have to be downloaded first"
         instruction = "Start a dry run, which downloads it."
-    elif plan.draft is None:
+    elif plan.draft is None:  # planning stopped at an input that only a real proposal supplies
         missing_inputs = [spec for spec in plan.definition.inputs if spec.name not in plan.inputs]
         titles = join_names([f"“{spec.title}”" for spec in missing_inputs], "and")
         reason = f"it needs a value for {titles}"
@@ -203,7 +219,7 @@ def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | N
 
 
 def _find_query_precondition(plan: PlanPreview) -> StepSpec | None:
-    """Return the first precondition that can refuse a proposal and that queries a database."""
+    """Return the first precondition that queries a database and whose failure would block a rollback proposal."""
     for spec in filter(may_refuse_proposal, list_preconditions(plan.steps)):
         planned_step = PlannedStep(spec)
         if is_provider_check(planned_step) and planned_step.provider.list_queries(planned_step.check_call):

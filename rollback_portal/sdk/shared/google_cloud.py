@@ -141,15 +141,14 @@ def get_access_token(access: ConnectionConfig) -> str:
     With a service account key, the token is requested from `access.base_url` if that is set, and otherwise from Google.
     """
     identity = _get_identity(access)
-    has_custom_route = access.base_url or access.runner
+    has_custom_route = access.base_url or access.runner  # a runner is an agent that proxies the connection's requests
     if identity.is_federated and has_custom_route:
         raise AccessDeniedError(
             "Workload identity federation cannot be used with a custom base URL or a runner. Use a service account "
             "key.",
             cause=INVALID_CREDENTIALS,
         )
-    # Google's own token endpoint is called directly rather than through the runner (the agent that proxies this
-    # connection's requests), so that the runner's allowlist needs only the API.
+    # Call Google's own token endpoint directly, so that it need not be on the runner's allowlist.
     token_access = access if access.base_url else replace(access, runner=None)
     subject_token = read_identity_token(access, IDENTITY_FILE_VARIABLE) if identity.is_federated else ""
     return oauth_tokens.get_cached_token(
@@ -271,21 +270,26 @@ class _TokenTransport:
         if method != "POST" or url not in allowed_urls:
             raise ProviderError("google-auth requested an unexpected URL.")
 
-        # An impersonation request has an Authorization header and a JSON body. The other requests are forms.
         headers = headers or {}
         auth_headers = {name: value for name, value in headers.items() if name.lower() == "authorization"}
-        is_impersonating = bool(auth_headers)
+        is_impersonating = bool(auth_headers)  # no other token request has an Authorization header
         if is_impersonating:
-            secrets = {"headers": list(auth_headers.values())}
-            payload = {"body": json.loads(body)}
+            access = self._build_access(url, secrets={"headers": list(auth_headers.values())})
+            response = _TOKEN_API.read(access, "", method="POST", headers=auth_headers, body=json.loads(body))
         else:
             form = {name: values[0] for name, values in parse_qs(body.decode()).items()}
-            secrets = {"form": [form.get("assertion", ""), form.get("subject_token", "")]}
-            payload = {"form": form}
-        # Passing the secrets as credentials has them redacted in logs and messages.
-        access = ConnectionConfig(base_url=url, settings={}, credentials=secrets, runner=self.access.runner)
+            access = self._build_access(
+                url, secrets={"form": [form.get("assertion", ""), form.get("subject_token", "")]}
+            )
+            response = _TOKEN_API.read(access, "", method="POST", headers={}, form=form)
+        self._raise_for_status(access, response, is_impersonating=is_impersonating)
+        return SimpleNamespace(status=response.status, headers=response.headers, data=response.body)
 
-        response = _TOKEN_API.read(access, "", method="POST", headers=auth_headers, **payload)
+    def _build_access(self, url: str, secrets: dict[str, list[str]]) -> ConnectionConfig:
+        """Return the config for a request to `url`. The secrets are its credentials, so that logs redact them."""
+        return ConnectionConfig(base_url=url, settings={}, credentials=secrets, runner=self.access.runner)
+
+    def _raise_for_status(self, access: ConnectionConfig, response: Response, *, is_impersonating: bool) -> None:
         if response.status in (400, 401, 403):
             error_text = _extract_token_error(access, response)
             raise AccessDeniedError(
@@ -295,7 +299,6 @@ class _TokenTransport:
             )
         if not response.ok:
             raise _TOKEN_API.build_read_error(access, response, "The access token")
-        return SimpleNamespace(status=response.status, headers=response.headers, data=response.body)
 
     def _get_advice(self, *, is_impersonating: bool) -> str:
         if is_impersonating:

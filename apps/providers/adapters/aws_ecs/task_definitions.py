@@ -26,10 +26,10 @@ def get_container(containers: list[Json], preferred_name: str) -> Json:
 
 
 def get_origin(definition: Json) -> str:
-    """Return the `family:revision` of the original if the portal made this definition as a copy, or else its own.
+    """Return the `family:revision` that this task definition was copied from, or its own if it is not a copy.
 
-    A copy has the label "<original> <content hash>". Pipelines often derive new revisions from the latest one, label
-    included, so the label counts only if the hash still matches the content.
+    The portal labels its copies "<original> <content hash>" on the first container. A CI pipeline may carry that label
+    over to a new revision with different content, so it counts only if the hash still matches.
     """
     label = definition["containerDefinitions"][0].get("dockerLabels", {}).get(ORIGIN_LABEL, "")
     origin, _, content_hash = label.partition(" ")

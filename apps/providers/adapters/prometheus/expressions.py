@@ -34,14 +34,15 @@ def build_request_count(access: ConnectionConfig, parameters: Mapping[str, objec
     label = _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL)
     metric = _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC)
     label_name = label if UNQUOTED_NAME_RE.fullmatch(label) else _quote_name(label)
-    matchers = f"{_get_label_matchers(access, parameters)}{label_name}=~{status_pattern}"
+    configured_matchers = _get_label_matchers(access, parameters)  # empty, or ends with a comma
+    matchers = f"{configured_matchers}{label_name}=~{status_pattern}"
     return f"sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}]))"
 
 
 def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, object], quantile: float) -> str:
     """Build a query for a quantile of request durations, in the metric's own unit.
 
-    A native histogram is a single series without `le`, so `sum by (le)` leaves it unchanged.
+    Classic histograms need `sum by (le)`. It also works for native histograms, which have no `le` label.
     """
     selector = _build_selector(
         _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC),
