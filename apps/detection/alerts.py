@@ -125,11 +125,11 @@ class _Batch:
             self._resolve(row, notification)
         elif row is None:
             self.firing.append(self._create(notification))
-        elif row.ended_at is None:
+        elif row.ended_at is None:  # still firing
             self._update(row, notification)
         elif self._predates_resolution(row, notification):
             self._mark_late(row, "the alert had already resolved")
-        else:
+        else:  # firing again after its resolution, which starts a new alert
             self.firing.append(self._create(notification))
 
     def save(self) -> list[Alert]:
@@ -142,15 +142,18 @@ class _Batch:
 
         alert_incidents.activate(self.connection, self.activations, self.now)
         alert_storage.save(self.rows.values(), self.now)
+        self._record_timeline_entries(maintenance_titles)
+        return list(self.rows.values())
 
+    def _record_timeline_entries(self, maintenance_titles: Mapping[UUID, str]) -> None:
+        """Record one entry for each group of suppressed, late or resolved alerts."""
         for environment, rows in self.suppressed.items():
             title = maintenance_titles[environment.pk]
             record_alert_event(events.ALERT_SUPPRESSED, self.connection, rows, subject=environment, maintenance=title)
-        for (incident, _, reason), rows in self.late.items():
+        for (incident, _environment_id, reason), rows in self.late.items():
             record_alert_event(events.ALERT_LATE, self.connection, rows, incident=incident, because=reason)
-        for (incident, _), rows in self.ended.items():
+        for (incident, _environment_id), rows in self.ended.items():
             record_alert_event(events.ALERT_RESOLVED, self.connection, rows, incident=incident)
-        return list(self.rows.values())
 
     def _apply_match(self, row: Alert, match: RuleMatch, maintenance_titles: Mapping[UUID, str]) -> None:
         """Set the alert's outcome, and queue the alert to be applied to an incident or reported as suppressed.
@@ -180,15 +183,14 @@ class _Batch:
     def _match_rules(self) -> list[tuple[Alert, RuleMatch]]:
         """Pair each firing alert with its rule match, and lock the matched environments.
 
-        The locks keep out concurrent incident detection and archiving. A match in an archived environment gets the
-        outcome ARCHIVED.
+        A match in an archived environment gets the outcome ARCHIVED.
         """
         matches = [(row, match_alert(self.rules, self.connection.pk, row.labels)) for row in self.firing]
         environments = {match.rule.environment_id: match.rule.environment for _, match in matches if match.rule}
         archived_ids = set()
         for environment_id, environment in sorted(environments.items()):  # a fixed order prevents deadlocks
-            lock_environment(environment)
-            is_active = lock_if_active(environment)
+            lock_environment(environment)  # blocks concurrent incident detection
+            is_active = lock_if_active(environment)  # a separate lock, which blocks archiving
             if not is_active:
                 archived_ids.add(environment_id)
 
@@ -231,7 +233,7 @@ class _Batch:
         """Update a firing alert from a further notification, and queue it in `self.firing` for rule matching."""
         row.last_received_at = self.now
         latest_known_time = row.reported_at or row.began_at
-        # With `repeats`, the timestamp is the alert's start time, so the time of sending is unknown.
+        # A source that `repeats` notifications stamps them with the alert's start time, so the send time is unknown.
         sent_at = None if notification.repeats else notification.at
         has_same_time = sent_at is not None and sent_at == latest_known_time
         is_redelivery = self.is_duplicate and has_same_time
@@ -248,6 +250,7 @@ class _Batch:
         row.url = notification.url or row.url
         self._advance_timestamps(row, notification, latest_known_time)
 
+        # Changed labels may match another rule, so they are matched even if the notification is late.
         if not labels_changed and _was_resolved_since(row.incident, sent_at):
             self._mark_late(row, "the alert was sent before the incident was resolved")
         else:
@@ -268,17 +271,13 @@ class _Batch:
 
     def _resolve(self, row: Alert | None, notification: Notification) -> None:
         """End the alert. Its incident stays open until someone resolves it."""
-        resolved_at = notification.at  # by the source's clock; None if it sent no timestamp
         if row is None:
-            # The resolution arrived before the firing. Store it, so that the firing is recognised as stale.
-            row = self._create(notification)
-            row.ended_at = resolved_at or self.now
-            row.changed_at = self.now
-            match = match_alert(self.rules, self.connection.pk, row.labels)
-            _set_match(row, RuleMatch(AlertOutcome.ALREADY_RESOLVED, match.rule))
+            self._store_early_resolution(notification)
             return
 
         row.last_received_at = self.now
+        # These times are by the source's clock, and None if it sent none. `reported_at` is its newest notification's.
+        resolved_at = notification.at
         latest_known_time = row.reported_at or row.ended_at or row.began_at
         if _is_older(resolved_at, latest_known_time):
             return  # delivered out of order: a newer notification was already applied
@@ -286,26 +285,36 @@ class _Batch:
         was_firing = row.ended_at is None
         if was_firing and row.incident:
             self.ended[row.incident, row.environment_id].append(row)  # for the incident's timeline
-        has_later_end = _is_older(row.ended_at, resolved_at)
+        has_later_end = _is_older(row.ended_at, resolved_at)  # a second resolution moves the end forward
         if was_firing or has_later_end:
             row.ended_at = resolved_at or self.now
             row.changed_at = self.now
         row.reported_at = resolved_at or row.reported_at
 
+    def _store_early_resolution(self, notification: Notification) -> None:
+        """Store a resolution that arrived before its firing notification, so that the latter is recognised as stale."""
+        row = self._create(notification)
+        row.ended_at = notification.at or self.now
+        row.changed_at = self.now
+        match = match_alert(self.rules, self.connection.pk, row.labels)
+        _set_match(row, RuleMatch(AlertOutcome.ALREADY_RESOLVED, match.rule))
+
     def _predates_resolution(self, row: Alert, notification: Notification) -> bool:
         """Return whether a firing notification was sent before the alert resolved, and only delivered late."""
         fired_at = notification.at
-        resolved_at = row.reported_at or row.ended_at
+        resolved_at = row.reported_at or row.ended_at  # the alert has ended, so its newest report is the resolution
         if fired_at is None or resolved_at is None:
             return False
         if not notification.repeats:
             return fired_at <= resolved_at
-        # This source sends the alert's start time instead of a send time, and reuses it if the alert fires again.
-        # So an old timestamp indicates a late delivery only if the resolution was received a short time ago.
+
+        # A source that repeats its notifications stamps them with the alert's start time, even if it fires again. An
+        # old timestamp therefore means a late delivery only shortly after the resolution was received.
         resolution_received_at = row.changed_at or row.last_received_at
         if self.now - resolution_received_at >= MAX_DELIVERY_DELAY:
             return False
-        return fired_at < resolved_at or fired_at == row.began_at
+        has_same_start = fired_at == row.began_at
+        return fired_at < resolved_at or has_same_start
 
     def _mark_late(self, row: Alert, reason: str) -> None:
         row.last_received_at = self.now

@@ -82,15 +82,16 @@ class Failure:
             recovered_at = max(resolution_times)
         else:
             return None
-        return recovered_at - started_at if recovered_at >= started_at else None
+        if recovered_at < started_at:  # inconsistent times give no usable duration
+            return None
+        return recovered_at - started_at
 
 
 def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
     """Return the metrics of each service with a visible production environment, most deployments first."""
     if selection.practice:  # only non-production environments are selected
         return []
-    # Environments and releases are passed on as lists. As nested subqueries, Postgres repeated them for every row when
-    # its statistics were out of date.
+    # Load the IDs instead of nesting subqueries, which Postgres repeats for every row when its statistics are stale.
     environment_ids = []
     active_service_ids = set()
     live_release_ids = set()
@@ -106,21 +107,22 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
     first_deployments = list(_select_counted(deployments, selection).values_list("service", "release", "deployed_at"))
     deployment_counts = Counter(service_id for service_id, _, _ in first_deployments)
     release_ids = {release_id for _, release_id, _ in first_deployments if release_id is not None}
-    tracked_since = _get_tracking_starts(deployments)
-    failures = _collect_failures(deployments.filter(release__in=release_ids))
+    tracked_since_by_service = _get_tracking_starts(deployments)
+    failures_by_release = _collect_failures(deployments.filter(release__in=release_ids))
 
     # One entry per failed release of a service. It is None if the release has not recovered.
     recovery_times: dict[UUID, list[timedelta | None]] = defaultdict(list)
     for service_id, release_id, deployed_at in first_deployments:
-        if failure := failures.get(release_id):
+        if failure := failures_by_release.get(release_id):
             recovery_time = failure.get_recovery_time(deployed_at, is_live=release_id in live_release_ids)
             recovery_times[service_id].append(recovery_time)
 
+    # An active service is listed even without deployments in the period.
     services = Service.objects.filter(pk__in={*deployment_counts, *active_service_ids})
     rows = [
         DeliveryMetrics(
             service,
-            tracked_days=_count_tracked_days(selection, tracked_since.get(service.pk)),
+            tracked_days=_count_tracked_days(selection, tracked_since_by_service.get(service.pk)),
             deployments=deployment_counts[service.pk],
             failures=len(recovery_times[service.pk]),
             recovery_times=[duration for duration in recovery_times[service.pk] if duration is not None],
@@ -141,15 +143,12 @@ def _select_counted(production: QuerySet[Deployment], selection: Selection) -> Q
 
     A deployment that was discovered by polling the provider is not counted if it predates tracking.
     """
-    # Count only deployments that went live. Registered, backdated ones could not be observed, so assume that they did.
-    was_served = Q(served_at__isnull=False)
-    was_rolled_back = ~Q(rolled_back_by="")
-    is_imported_history = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)
-    deployed = production.filter(was_served | was_rolled_back | is_imported_history)
-
+    deployed = _filter_went_live(production)
     is_earlier = Q(deployed_at__lt=OuterRef("deployed_at"))
     wins_tie = Q(deployed_at=OuterRef("deployed_at"), pk__lt=OuterRef("pk"))
     earlier_deployments = deployed.filter(is_earlier | wins_tie, release=OuterRef("release"))
+
+    # `already_live_at` is set if the deployment was already live when the portal first saw it.
     predates_tracking = Q(already_live_at__isnull=False) | Q(deployed_at__lt=F("environment__created_at"))
     start, end = selection.bounds
     return (
@@ -158,6 +157,15 @@ def _select_counted(production: QuerySet[Deployment], selection: Selection) -> Q
         .exclude(Exists(earlier_deployments))
         .order_by()
     )
+
+
+def _filter_went_live(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
+    """Return the deployments that are known or assumed to have served traffic."""
+    was_served = Q(served_at__isnull=False)
+    was_rolled_back = ~Q(rolled_back_by="")
+    # A deployment that was registered with a past date could not be observed, so assume that it went live.
+    is_imported_history = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)
+    return deployments.filter(was_served | was_rolled_back | is_imported_history)
 
 
 def _get_tracking_starts(production: QuerySet[Deployment]) -> dict[UUID, datetime]:
@@ -203,11 +211,16 @@ def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failur
             failures[release_id].incidents.append(incidents[incident_id])
             if state == RollbackState.SUCCEEDED and finished_at:
                 failures[release_id].rolled_back_at.append(finished_at)
+    _add_external_rollbacks(failures, deployments)
+    return dict(failures)
+
+
+def _add_external_rollbacks(failures: dict[UUID, Failure], deployments: QuerySet[Deployment]) -> None:
+    """Count each release that was rolled back outside the portal as failed, even if the rollback's time is unknown."""
     for release_id, rolled_back_at in _select_external_rollbacks(deployments).values_list("release", "rolled_back_at"):
-        failure = failures[release_id]  # creates the entry, even if the time of the rollback is unknown
+        failure = failures.setdefault(release_id, Failure())
         if rolled_back_at:
             failure.rolled_back_at.append(rolled_back_at)
-    return dict(failures)
 
 
 def _select_external_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:

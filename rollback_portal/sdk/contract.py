@@ -283,10 +283,9 @@ class Provider(ABC):
         return ()
 
     def list_runner_token_urls(self, access: ConnectionConfig) -> tuple[str, ...]:
-        """Return the URLs to which a runner may add its own token.
+        """Return the URLs to which a self-hosted runner may send its own token: by default, all of the connection's.
 
-        A runner adds it to a request without an Authorization header or client certificate. By default, this assumes
-        that any of the connection's URLs can receive such a request.
+        A runner adds its token to requests that have neither an Authorization header nor a client certificate.
         """
         url_settings = [access.settings.get(setting.name, "") for setting in self.settings if setting.kind == "url"]
         return (self.address_of(access), *url_settings)

@@ -128,9 +128,8 @@ def list_matrix(request: Request, listing: Query[DecisionMatrixListing]) -> rest
     no_answers = Symptoms()
     answers = listing.merge_into(no_answers)
 
-    # Without a service, answers match only the rows that apply to all services. With neither, every row is listed.
     if answers != no_answers:
-        service_rows = filter_by_service(all_rows, service_slugs)
+        service_rows = filter_by_service(all_rows, service_slugs)  # without a service, the rows for all services
         matching_rows = tuple(row for row in service_rows if rule_matches(row.rule, answers))
     elif service_slugs:
         matching_rows = filter_by_service(all_rows, service_slugs)

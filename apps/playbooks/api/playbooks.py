@@ -180,6 +180,7 @@ def create_publication(
         by=actor,
         comment=body.comment or f"Published via the API by {actor.name} with no comment.",
         edits=body.edits,  # makes publishing fail if the draft has changed since the client read it
+        # `reasons` justify individual lint warnings, and the comment then justifies the remaining ones.
         justifications=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
     response = RevisionResponse.from_model(revision)

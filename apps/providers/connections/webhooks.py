@@ -94,8 +94,9 @@ def receive(
     Signature and rate limit errors are raised before anything is stored; PayloadError after the raw body is.
     """
     # Unsigned probes, such as Slack's SSL check, get an empty reply and are not stored.
-    scheme = _get_scheme(slug)
-    if scheme and scheme.is_courtesy(body):
+    unverified_scheme = _get_scheme(slug)
+    is_unsigned_probe = unverified_scheme is not None and unverified_scheme.is_courtesy(body)
+    if is_unsigned_probe:
         return DeliveryResult(is_new=False, reply="")
 
     connection, scheme, secret = _authenticate(slug, connection_id, headers, body, query or {})
@@ -108,7 +109,7 @@ def receive(
     # The scheme may query the provider for details that the delivery lacks.
     payload = scheme.completed(payload, lambda: credentials.load_config(connection))
     result = _process_delivery(connection, scheme, headers, body, payload)
-    if errors := scheme.list_errors(payload):
+    if errors := scheme.list_errors(payload):  # invalid fields are logged, but do not fail the delivery
         rejections.record(slug, connection_id, RejectionReason.INVALID_FIELDS, " ".join(errors))
     return result
 
@@ -144,7 +145,8 @@ def _enforce_rate_limit(connection: Connection) -> None:
     now = time.time()
     window_number = int(now // WINDOW_SECONDS)
     key = f"deliveries:{connection.pk}:{window_number}"
-    delivery_count = attempt_counter.increment(key, timedelta(seconds=2 * WINDOW_SECONDS))
+    counter_lifetime = timedelta(seconds=2 * WINDOW_SECONDS)  # long enough to outlast the window
+    delivery_count = attempt_counter.increment(key, counter_lifetime)
     if delivery_count > MAX_DELIVERIES_PER_WINDOW:
         retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
         raise RateLimitError(
@@ -194,6 +196,7 @@ def _authenticate(
         raise InvalidPayloadError(*error.messages) from None
     is_authentic = has_valid_signature or bound_scheme.accepts_query(query, secret)
     if not is_authentic or scheme is None or connection is None:
+        # The cause is shown to the portal's users, never to the sender.
         cause = bound_scheme.describe_authentication_failure(headers, query) if stored_secret else NO_SECRET_MESSAGE
         raise InvalidSignatureError(cause)
     return AuthenticatedSender(connection, scheme, secret)
