@@ -97,6 +97,7 @@ def read_due() -> int:
         if not pool.running:
             return pool.started_count
         finished = pool.wait_for_finished()
+        # Record the errors of failed reads without stopping the others.
         process_each(finished, _raise_if_failed, key=lambda read: read.source.pk, lease=schedule.LEASE_DURATION)
 
 
@@ -133,18 +134,18 @@ def _read(source: SchemaSource) -> None:
 
 def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -> None:
     """Read the database schema, record it for the live releases, and compare it with earlier releases' schemas."""
-    open_periods = LivePeriod.objects.filter(environment__in=environments, ended_at=None)
-    period_ids = list(open_periods.values_list("pk", flat=True))
+    open_periods = LivePeriod.objects.filter(environment__in=environments, ended_at=None)  # one per live release
+    ids_before_read = list(open_periods.values_list("pk", flat=True))
     started_at = timezone.now()
     catalogue = _read_catalogue(source.connection)
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
     reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at)
 
     # Attribute the schema only to releases that were live both before and after the read.
-    periods = open_periods.filter(pk__in=period_ids).select_related("environment", "deployment").order_by("pk")
+    still_open_periods = open_periods.filter(pk__in=ids_before_read)
+    updates = {}
     with transaction.atomic():
-        updates = {}
-        for period in periods:
+        for period in still_open_periods.select_related("environment", "deployment").order_by("pk"):
             updates[period.environment_id] = baselines.record_reading(period, reading)
 
     earlier_ids = baselines.list_compared_snapshot_ids(environments, reading.database_key)
@@ -153,7 +154,7 @@ def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -
 
     # `source` still holds the values from before this read.
     has_schema_changed = source.database_key == reading.database_key and source.snapshot_id != snapshot_id
-    if has_schema_changed:
+    if has_schema_changed:  # other connections to this database now have an outdated schema
         schedule.request_reads_of_same_database(source, snapshot_id)
     snapshots.delete_unused(source.organisation_id)
 
@@ -173,9 +174,9 @@ def _store_success(
     reading: SchemaReading,
     updates: dict[UUID, BaselineUpdate],
 ) -> None:
-    """Store the reading as the source's current schema, end the lease, and report the affected environments.
+    """Store the source's current schema, release its lease, and notify listeners of the affected environments.
 
-    Call it after storing the reading's comparisons with earlier snapshots, which compatibility checks rely on.
+    `updates` is keyed by environment ID. Store the schema comparisons first, because compatibility checks need them.
     """
     is_stored = schedule.release(
         source,
@@ -206,6 +207,7 @@ def _store_failure(
     delay_seconds: float = RETRY_DELAYS_SECONDS[delay_index]
     if is_rate_limited:
         delay_seconds = max(delay_seconds, MAX_WAIT_SECONDS)
+    # Releasing our lease on the source stores the fields, unless another worker has taken the lease over.
     is_stored = schedule.release(
         source, delay=timedelta(seconds=delay_seconds), error=message, failure_count=source.failure_count + 1
     )

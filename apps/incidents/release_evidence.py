@@ -18,8 +18,8 @@ from apps.timeline.models import Event
 def get_causes() -> QuerySet[Incident]:
     """Return the incidents whose suspected release counts as a real cause, excluding drills and false alarms.
 
-    A merged duplicate still counts, unless the surviving incident's suspect was changed or cleared after the merge.
-    The `cause_*` annotations identify the surviving incident, or the incident itself if it was not merged.
+    If incident A was merged into B, A still counts unless B's suspect was changed or cleared afterwards (withdrawn).
+    A's `cause_*` annotations then describe B.
     """
     is_merged_into_false_alarm = _match_false_alarm("merged_into__")
     incidents = Incident.objects.filter(_match_real(), ~is_merged_into_false_alarm, ~_match_withdrawn())
@@ -27,7 +27,7 @@ def get_causes() -> QuerySet[Incident]:
         cause_number=Coalesce("merged_into__number", "number"),
         cause_service=Coalesce("merged_into__service", "service"),
         cause_environment=Coalesce("merged_into__environment", "environment"),
-        named_at=_select_naming_time(),
+        named_at=_select_naming_time(),  # when the release was last blamed
     )
 
 
@@ -53,17 +53,16 @@ def _select_naming_time() -> Coalesce:
 
 
 def _match_withdrawn() -> Q:
-    """Match merged incidents whose suspected release has been withdrawn as a cause.
-
-    That happens when, after the merge, someone changes or clears the suspect of the incident they were merged into.
-    """
-    # Events with `named_at` only copy a suspect during a merge, so they are not corrections.
-    corrections = Event.objects.filter(
+    """Match a duplicate incident if the incident it was merged into has since had its suspect changed or cleared."""
+    suspect_changes = Event.objects.filter(
         incident=OuterRef("merged_into"),
         kind__in=[events.SUSPECTED.name, events.SUSPECT_CLEARED.name],
         occurred_at__gt=OuterRef("merged_at"),
-    ).exclude(details__has_key="named_at")
-    # A second merge overwrites `merged_into` and `merged_at`, so its event lists the earlier withdrawals.
+    )
+    corrections = suspect_changes.exclude(details__has_key="named_at")  # this key marks a suspect copied by a merge
+
+    # If A was merged into B and then B into C, A now points to C, so the query above misses corrections made on B.
+    # For that case, B's merge event lists the numbers of the duplicates that matched at the time.
     later_merges = Event.objects.filter(
         incident__merged_into=OuterRef("merged_into"),
         kind=events.MERGED.name,
@@ -73,9 +72,10 @@ def _match_withdrawn() -> Q:
 
 
 def list_impacts() -> list[QuerySet[Incident] | QuerySet[AffectedEnvironment]]:
-    """Return two querysets annotated with `impact_start` and `impact_end`: incidents and their affected environments.
+    """Return when incidents affected environments, as two querysets annotated with `impact_start` and `impact_end`.
 
-    Drills, false alarms and merged duplicates are excluded.
+    The first covers each incident's primary environment, the second its additional ones. Drills, false alarms and
+    merged duplicates are excluded.
     """
     primary = Incident.objects.filter(_match_real(), merged_into=None)
     additional = AffectedEnvironment.objects.filter(_match_real("incident__"), incident__merged_into=None)

@@ -52,9 +52,8 @@ def parse_retry_delay(headers: Mapping[str, str], now: float | None = None) -> f
         now = time.time()
     seconds = _parse_retry_after(headers.get("retry-after", ""), now)
     for name in RESET_HEADERS:
-        if seconds is not None:
-            break
-        seconds = _parse_reset_header(headers.get(name, ""), now)
+        if seconds is None:
+            seconds = _parse_reset_header(headers.get(name, ""), now)
     if seconds is None:
         return None
     return min(max(seconds, 0.0), MAX_WAIT_SECONDS)

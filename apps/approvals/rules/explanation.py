@@ -17,7 +17,7 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
         return f"{NO_RULE_MESSAGE}."
     requirement = describe_requirement(selection.primary_requirement, names_by_role)
     clauses = [f"{requirement}: {_describe_winner(selection.winner)}"]
-    if selection.retained:  # the playbook's policy or organisation rule that lost, but must still be satisfied
+    if selection.retained:  # a playbook's policy and an organisation's rule both apply, whichever of them won
         clauses.append(_describe_extra_approvers(selection.retained, names_by_role))
     if selection.overridden:
         clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")

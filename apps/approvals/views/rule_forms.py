@@ -128,8 +128,8 @@ class RuleForm(forms.Form):
             environment_name = scope.name
         elif scope:
             service_slug = scope.slug
-        # Those functions expect some fields under older keys, such as "ladder" for `escalation_policy`.
-        legacy_fields = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
+        # Some fields are expected under older keys, which errors also use, such as "ladder" for `escalation_policy`.
+        legacy_fields = {old_key: self.cleaned_data[field] for old_key, field in self.fields_by_error_field.items()}
         return {**self.cleaned_data, **legacy_fields, "service": service_slug, "environment": environment_name}
 
 

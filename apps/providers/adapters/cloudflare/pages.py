@@ -40,23 +40,23 @@ def list_projects(access: ConnectionConfig) -> list[DiscoveredResource]:
 
 
 def read_state(access: ConnectionConfig) -> ProjectState:
-    """Read the project's canonical deployment and its latest production deployments."""
+    """Read the project's live ("canonical") deployment and its latest production deployments."""
     path = _get_project_path(access)
     live = fetch_result(access, path, "The project")["canonical_deployment"]
     query: Query = {"env": "production", "page": 1, "per_page": DEPLOYMENTS_PAGE_SIZE}
     page = fetch_result(access, f"{path}/deployments", "The list of deployments", query)
     production = [entry for entry in page if entry["environment"] == "production" and not entry["is_skipped"]]
-    # The live deployment may be too old to be on this page.
-    candidates = [*production, live] if live else production
-    deployments = {entry["id"]: entry for entry in candidates if _is_deployed(entry)}
-    live_id = live["id"] if live and live["id"] in deployments else ""
-    newest_first = sorted(deployments.values(), key=lambda entry: entry["created_on"], reverse=True)
+    deployed_by_id = {entry["id"]: entry for entry in production if _is_deployed(entry)}
+    if live and _is_deployed(live):  # it may be too old to be on this page
+        deployed_by_id[live["id"]] = live
+    live_id = live["id"] if live and live["id"] in deployed_by_id else ""
+    newest_first = sorted(deployed_by_id.values(), key=lambda entry: entry["created_on"], reverse=True)
     return HostState(
         releases=tuple(map(_parse_deployment, newest_first)),
-        serving={live_id: 100} if live_id else {},
+        serving={live_id: 100} if live_id else {},  # percent of traffic
         desired=live_id,
         resource=Project(
-            variables={reference: _get_variables(entry) for reference, entry in deployments.items()},
+            variables={deployment_id: _get_variables(entry) for deployment_id, entry in deployed_by_id.items()},
             is_building=any(entry["latest_stage"]["status"] in ("idle", "active") for entry in production),
         ),
         is_complete=len(page) < DEPLOYMENTS_PAGE_SIZE,
@@ -64,17 +64,18 @@ def read_state(access: ConnectionConfig) -> ProjectState:
 
 
 def review(state: ProjectState, goal: Goal) -> ResolvedParameters:
-    """Name the variables that differ, and warn about secrets and about a build in progress."""
-    variables = state.resource.variables
-    target = variables[goal.reference]
-    secrets = list_secrets(target)
+    """Return the risks of switching to a deployment: changed variables, outdated secrets and a build in progress."""
+    variables_by_deployment = state.resource.variables
+    target_variables = variables_by_deployment[goal.reference]
+    secrets = list_secrets(target_variables)
     notes = []
     if secrets and goal.reference != state.live:
         message = f"Cloudflare does not report whether these secrets have changed since {goal.label} was built"
         notes.append(("warning", f"{message}: {format_names(secrets)}."))
     if state.resource.is_building:
         notes.append(("warning", f"A production build is in progress. It will replace {goal.label}."))
-    risks = describe_changes(goal.label, target, [variables[reference] for reference in state.shares])
+    live_variables = [variables_by_deployment[reference] for reference in state.shares]  # those with traffic
+    risks = describe_changes(goal.label, target_variables, live_variables)
     return ResolvedParameters(notes=notes, risks=risks)
 
 

@@ -16,14 +16,11 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
         export = snapshots.get_latest_export(access)
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in", "Check the deployment name and deploy key.")]
-    snapshot_text = (
-        f"{snapshots.describe_export(export)} is the latest." if export and export.timestamp_ns else "No snapshots yet."
-    )
-    findings = [
-        Finding("ok", f"Authenticated. The deploy key can read snapshots. {snapshot_text}", "sign-in"),
-        *_check_deployment(access),
-    ]
-    return [*findings, *_check_version_query(access), *_check_pipeline(access)]
+    snapshot_text = "No snapshots yet."
+    if export and export.timestamp_ns:
+        snapshot_text = f"{snapshots.describe_export(export)} is the latest."
+    sign_in = Finding("ok", f"Authenticated. The deploy key can read snapshots. {snapshot_text}", "sign-in")
+    return [sign_in, *_check_deployment(access), *_check_version_query(access), *_check_pipeline(access)]
 
 
 def _check_deployment(access: ConnectionConfig) -> list[Finding]:

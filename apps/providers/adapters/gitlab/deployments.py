@@ -87,12 +87,14 @@ def get_latest_deployment(access: ConnectionConfig, environment: str, commit: st
         if not deployment.sha.startswith(commit):  # an empty `commit` matches every deployment
             continue
         if deployment.status == "blocked":
-            latest_blocked = latest_blocked or deployment
-        elif deployment.status == "success" and not commit:
-            # The environment runs the deployment that finished last, which may not be the one created last.
-            return next(iter_successful(access, environment), deployment)
-        else:
-            return deployment
+            if latest_blocked is None:
+                latest_blocked = deployment
+            continue
+        if deployment.status == "success" and not commit:
+            # This list is ordered by creation, but the environment runs the deployment that finished last.
+            last_finished = next(iter_successful(access, environment), None)
+            return last_finished or deployment
+        return deployment
 
     # The list of recent deployments is capped, so it may omit an older successful one.
     for deployment in iter_successful(access, environment):

@@ -136,21 +136,18 @@ def _snapshot_deployment(
             _build_variable_as_of(name, "", variable, built_at) for name, variable in sorted(variables_by_name.items())
         ]
 
-    # Vercel omits sensitive values or returns them empty. A variable that has since been deleted has no type to check,
-    # so treat it as sensitive if its value is empty.
+    # Vercel omits sensitive values or returns them empty.
     sensitive_names = {name for name, variable in variables_by_name.items() if not variable.readable}
-    deleted_sensitive_names = {name for name, value in values.items() if not value and name not in variables_by_name}
-    unreadable_names = sensitive_names | deleted_sensitive_names
-    fingerprints = {
-        name: compute_fingerprint(fingerprint_key, name, value)
-        for name, value in values.items()
-        if name not in unreadable_names
-    }
-    all_names = sorted({*fingerprints, *unreadable_names})
-    return [
-        _build_variable_as_of(name, fingerprints.get(name, ""), variables_by_name.get(name), built_at)
-        for name in all_names
-    ]
+    for name, value in values.items():
+        was_deleted = name not in variables_by_name
+        if was_deleted and not value:  # its type is no longer known, so assume that it was sensitive
+            sensitive_names.add(name)
+
+    snapshot = []
+    for name in sorted({*values, *sensitive_names}):
+        fingerprint = "" if name in sensitive_names else compute_fingerprint(fingerprint_key, name, values[name])
+        snapshot.append(_build_variable_as_of(name, fingerprint, variables_by_name.get(name), built_at))
+    return snapshot
 
 
 def _build_variable_as_of(
