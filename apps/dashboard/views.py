@@ -46,10 +46,11 @@ class DeclarationTriageForm(forms.Form):
 
     def build_query(self) -> str:
         """Return a query string that passes the triage answers to the incident page, so they are not asked again."""
+        # The questions are what is wrong, and what percentage is affected.
         answers = {name: self[name].value() for name in ("wrong", "percent") if self[name].value()}
         if not answers:
             return ""
-        params = {"wrong": "", **answers}  # the "what is wrong" answer is sent even if it is blank
+        params = {"wrong": "", **answers}  # include "wrong" even if it is blank
         return f"?{urlencode(params)}"
 
 
@@ -106,12 +107,14 @@ def _build_declare_form(request: Request, *, is_triage_request: bool) -> Declare
     environment_id = request.GET.get("environment") or request.POST.get("environment")
     if is_triage_request:  # the user only requested a severity suggestion, so redisplay the input without validation
         form = DeclareForm(None, person=request.person, environment_id=environment_id)
-        list_values = {name: request.POST.getlist(name) for name in ("parts", "additional_environments")}
+        multi_select_fields = ("parts", "additional_environments")  # `dict()` would keep only their last values
+        list_values = {name: request.POST.getlist(name) for name in multi_select_fields}
         form.initial = {**request.POST.dict(), **list_values}
         return form
 
     form = DeclareForm(request.POST or None, person=request.person, environment_id=environment_id)
     if request.method == "GET":
+        # A link can prefill these fields.
         form.initial.update({name: request.GET[name] for name in ("title", "summary") if name in request.GET})
     return form
 
@@ -119,7 +122,7 @@ def _build_declare_form(request: Request, *, is_triage_request: bool) -> Declare
 def _declare_incident(request: Request, form: DeclareForm) -> Incident:
     """Declare the incident described by a valid form. Raises InvalidInputError."""
     fields = form.cleaned_data
-    fields["components"] = fields.pop("parts")
+    fields["components"] = fields.pop("parts")  # the form's name for the affected components
     environment = fields.pop("environment")
     additional_environments = fields.pop("additional_environments")
     impact = fields.pop("impact")

@@ -59,6 +59,7 @@ def list_administrators(organisation_id: UUID) -> list[Person]:
 
 def _group_by_chat(runners: Sequence[Runner]) -> dict[Connection, list[Runner]]:
     """Return the chat connections of the environments that depend on these runners, each with its runners."""
+    # Join each environment's chat link to the runners of that environment's other connections.
     links = EnvironmentConnection.objects.filter(
         role="chat", environment__archived_at=None, environment__connections__connection__runner__in=runners
     )

@@ -75,7 +75,7 @@ def parse_messages(fields: FieldReader) -> tuple[Message, ...]:
     by_name: dict[str, Message] = {}
     for node in fields.read_list("messages"):
         message = _parse_message(node, fields.context)
-        if message.name in by_name and message.name:
+        if message.name and message.name in by_name:  # a missing name was already reported
             fields.context.report(node, f"Duplicate message name “{message.name}”.")
         by_name[message.name] = message
     return tuple(by_name.values())
@@ -171,6 +171,8 @@ def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage
         items=tuple(parse_checklist_item(item_node, context, used_ids) for item_node in fields.read_list("items")),
     )
     fields.finish()
+
+    # A stage that is not a mapping was already reported, so do not also report its fields as missing.
     if fields.is_mapping and "until_minutes" not in fields.nodes:
         context.report(node, "A stage requires “until_minutes”, measured from the end of the run.")
     elif until_minutes is not None and until_minutes <= from_minutes:

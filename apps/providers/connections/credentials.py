@@ -96,7 +96,7 @@ def load_config(connection: Connection) -> ConnectionConfig:
     _require_bound_destination(connection, credentials)
     config = build_config(connection, credentials)
     if config.runner and destinations.list_secret_names(connection, credentials):
-        # `has_secrets` ties jobs to the runner's current machine, so one that enrols later cannot receive the secrets.
+        # Tie the jobs to the runner's current machine, so that a replacement machine cannot receive the secrets.
         return replace(config, runner=DatabaseChannel(connection, has_secrets=True))
     return config
 
@@ -114,6 +114,7 @@ def build_config(connection: Connection, credentials: Mapping[str, object]) -> C
 
 
 def _require_bound_destination(connection: Connection, credentials: Mapping[str, object]) -> None:
+    """Raise CredentialsWithheldError if the connection no longer points to the server they were entered for."""
     if differences := destinations.list_differences(connection, credentials):
         raise CredentialsWithheldError(
             f"The credentials for “{connection.name}” are withheld because its destination changed "

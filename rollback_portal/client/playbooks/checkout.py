@@ -96,7 +96,7 @@ def detect_checkout(paths: Sequence[Path]) -> Checkout:
     ci_checkout = _detect_ci_checkout(folder)
     top_level = _query_git(existing_folder, "rev-parse", "--show-toplevel")
     root = Path(top_level).resolve()
-    if not top_level or not folder.is_relative_to(root):
+    if not top_level or not folder.is_relative_to(root):  # not in a Git repository
         return ci_checkout or Checkout(folder)
     head = _query_git(root, "log", "-1", "--no-show-signature", "--format=%H %cI", "HEAD")
     commit, _, committed_at = head.partition(" ")
@@ -134,7 +134,7 @@ def to_web_url(remote: str) -> str:
         port = f":{parts.port}" if parts.port else ""
     except ValueError:
         return ""
-    # An @ in the path means a password with an unescaped slash, which must not be sent.
+    # In `https://user:/secret@host`, the unescaped slash puts the password in the path. Never return such a URL.
     after_host = parts.path + parts.query + parts.fragment
     if not parts.hostname or "@" in after_host:
         return ""
@@ -145,8 +145,8 @@ def to_web_url(remote: str) -> str:
     if parts.scheme in {"http", "https"}:
         return f"{parts.scheme}://{host}{port}{path}"
     if host == "ssh.dev.azure.com" and path.count("/") == 4:  # /v3/organisation/project/repository
-        project, _, name = path.removeprefix("/v3").rpartition("/")
-        return f"https://dev.azure.com{project}/_git/{name}"
+        project_path, _, repository = path.removeprefix("/v3").rpartition("/")
+        return f"https://dev.azure.com{project_path}/_git/{repository}"
     return f"https://{host}{path}" if parts.scheme in {"ssh", "git", "git+ssh"} else ""
 
 
@@ -170,11 +170,12 @@ def _detect_ci_checkout(folder: Path) -> Checkout | None:
         committed_at = os.environ.get("CI_COMMIT_TIMESTAMP", "")
     else:
         return None
-    root = Path(workspace or ".").resolve()
+
+    root = Path(workspace or ".").resolve()  # without a workspace variable, assume the working directory
     if not folder.is_relative_to(root):
         if workspace:  # the files are outside the CI job's checkout
             return None
-        root = folder  # the working directory was only a guess at the root
+        root = folder  # the assumption was wrong
     if not COMMIT_RE.fullmatch(commit):
         commit = ""
     return Checkout(root, to_web_url(url), commit, _clean_time(committed_at))

@@ -70,16 +70,16 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     current_objects = list_current_objects(access, ref, history)
     target_objects = list_objects(access, ref, target)
     cluster = manifests.ObjectReader(access, ref)
-    deletions = helm_deletions.plan(cluster, current_objects, target_objects)
+    deletion_plan = helm_deletions.plan(cluster, current_objects, target_objects)
     main_workload = fetch_main_workload(access, ref, find_deployed(history))
     digest_plan = digests.plan(access, call, target.image, main_workload)
-    planned_call = replace(call, parameters={**call.parameters, **digest_plan.parameters})
 
+    # Dry-run exactly the changes that `apply` will make with the planned parameters.
+    planned_call = replace(call, parameters={**call.parameters, **digest_plan.parameters})
     pinned_digest = digests.get_pin(planned_call)
     objects_to_apply = [_pin_image(resource, target.image, pinned_digest) for resource in target_objects]
-    # Of the objects that the target revision lacks, delete only those that the deletion plan lists.
-    removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
-    objects_to_delete = helm_deletions.select_listed(cluster, removed, deletions.parameters)
+    absent_from_target = helm_deletions.removed_objects(cluster, current_objects, target_objects)
+    objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, deletion_plan.parameters)
     dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
     if refusals := [*dry_run.invalid, *dry_run.forbidden]:
         return ResolvedParameters(refusals=refusals)
@@ -89,9 +89,9 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     notes += digest_plan.notes
     templates = [dig(resource, "spec", "template") for resource in target_objects if manifests.is_workload(resource)]
     notes += digests.warn_about_other_images(templates, target.image)
-    notes += deletions.notes
-    parameters = {"template": target.fingerprint, **digest_plan.parameters, **deletions.parameters}
-    return ResolvedParameters(parameters, tuple(notes), deletions.losses)
+    notes += deletion_plan.notes
+    parameters = {"template": target.fingerprint, **digest_plan.parameters, **deletion_plan.parameters}
+    return ResolvedParameters(parameters, tuple(notes), deletion_plan.losses)
 
 
 def _describe_target(access: ConnectionConfig, ref: WorkloadRef, target: HelmRevision) -> list[tuple[str, str]]:
@@ -134,17 +134,16 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     state = ObservedState.DESIRED if reached else ObservedState.OTHER
 
     fingerprint = deployed.fingerprint if deployed else ""
-    reference = get_stable_reference(deployed, history) if deployed else ""
-    identity = {"template": fingerprint, **digests.get_identity(workload)}
-    readings = {"revision": reference, **digests.get_readings(access, workload)}
+    original_number = get_stable_reference(deployed, history) if deployed else ""  # of the first identical revision
+    identity = {"template": fingerprint, **digests.get_identity(workload)}  # compared later to detect drift
+    readings = {"revision": original_number, **digests.get_readings(access, workload)}  # for display
     return Observation(state, summary, identity, readings, as_of=datetime.now(UTC))
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Deploy the target as the next revision.
+    """Roll a Helm release back by applying the target revision's objects as a new revision.
 
-    Only objects that the approved call lists are deleted. Every request is idempotent, and a retry continues an
-    unfinished revision.
+    Every request is idempotent, and a retry continues an unfinished revision.
     """
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
@@ -153,19 +152,21 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     target_objects = list_objects(access, ref, target_record)
     cluster = manifests.ReleaseObjects(access, attempt, ref)
     for resource in target_objects:
-        cluster.path_of(resource)  # fail on an unknown kind before anything changes
+        cluster.path_of(resource)  # called only to raise for an unknown kind, before anything changes
 
     absent_from_target = helm_deletions.removed_objects(cluster, current_objects, target_objects)
-    approved_deletions = call.parameters.get(DELETES.name) or ()
     pinned_digest = digests.get_pin(call)  # "" unless the plan fixes the image to a digest
     objects_to_apply = [_pin_image(resource, target_record.image, pinned_digest) for resource in target_objects]
     # Apply under the same server-side apply field manager as the tool that deploys the release.
     manager = cluster.find_field_manager([*target_objects, *absent_from_target])
     apply_object = partial(cluster.apply, manager=manager)
-    objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, call.parameters)
     operations: list[ObjectOperation] = [(apply_object, resource) for resource in objects_to_apply]
+
+    # Delete an object that the target lacks only if the approved plan lists it. Report the others as skipped.
+    objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, call.parameters)
     operations += [(cluster.delete, resource) for resource in objects_to_delete]
-    skipped_deletions = helm_deletions.unapproved(cluster, absent_from_target, approved_deletions)
+    approved_identifiers = call.parameters.get(DELETES.name) or ()
+    skipped_deletions = helm_deletions.unapproved(cluster, absent_from_target, approved_identifiers)
 
     outcome = _deploy(access, attempt, ref, history, target_record, operations)
     if outcome.kind is OutcomeKind.SUCCEEDED and skipped_deletions:
@@ -175,7 +176,10 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 
 def _pin_image(resource: manifests.Resource, image: str, digest: str) -> manifests.Resource:
-    """Pin the digest in a workload. Helm's record keeps the chart's manifest, so the next upgrade removes the pin."""
+    """Return the resource with `image` fixed to `digest`, if it is a workload and a digest is given.
+
+    Helm's record keeps the chart's original manifest, so the next upgrade removes the digest.
+    """
     template = dig(resource, "spec", "template")
     if not digest or not template or not manifests.is_workload(resource):
         return resource
@@ -201,16 +205,13 @@ def _deploy(
         if creation.kind is not OutcomeKind.SUCCEEDED:
             return creation
 
+    # The new revision exists from here on, so any failure is a partial change.
     try:
         failure = _run_operations(attempt, operations)
-        if failure is None:
-            outcome = _mark_deployed(access, attempt, ref, history, number)
-        else:
-            outcome = failure
-            # After a retryable failure, the revision stays pending, so that the next attempt continues it.
-            if failure.kind is OutcomeKind.REJECTED and not failure.retryable:
-                helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failure.message}")
-        # The new revision already exists, so any failure is a partial change.
+        # After a retryable failure, the revision stays pending, so that the next attempt continues it.
+        if failure and failure.kind is OutcomeKind.REJECTED and not failure.retryable:
+            helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failure.message}")
+        outcome = failure or _mark_deployed(access, attempt, ref, history, number)
         return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)
     except (ResponseLostError, InvalidResponseError):
         raise  # the request's effect is unknown, so it must not be reported as rejected
@@ -264,15 +265,16 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         rollout.verify_pods(access, workload, f"revision {target.number} of {ref.name}")
         for workload in target_workloads
     ]
-    readings = tuple(reading for result in results for reading in result.readings)
-    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):  # worst first
+    status_lines = tuple(line for result in results for line in result.readings)
+    for status in (VerificationStatus.VIOLATED, VerificationStatus.NOT_YET):  # report the worst result
         for result in results:
             if result.status is status:
-                return Verification(status, result.message, readings)
+                return Verification(status, result.message, status_lines)
 
     message = f"Revision {target.number} of {ref.name} is deployed and its pods are ready."
-    verification = Verification(VerificationStatus.SATISFIED, message, readings or (("done", message),))
-    return digests.verify(access, call, target.image, target_workloads, verification)
+    pods_ready = Verification(VerificationStatus.SATISFIED, message, status_lines or (("done", message),))
+    # Finally, check which image digest the pods run.
+    return digests.verify(access, call, target.image, target_workloads, pods_ready)
 
 
 def _observe_stale_pods(
@@ -285,6 +287,7 @@ def _observe_stale_pods(
     stale_count = sum(rollout.get_progress(workload).outdated for workload in deployed_workloads)
     summary = f"{stale_count or 'No'} pods remain from earlier revisions of {ref.name}."
     state = ObservedState.OTHER if stale_count else ObservedState.DESIRED
+    # A change in `identity` counts as drift, so it has only whether any pods are left. The count is for display.
     return Observation(state, summary, identity={"left": stale_count > 0}, readings={"pods": stale_count})
 
 
@@ -316,7 +319,8 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
 def _resolve_target(ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]) -> HelmRevision:
     """Return the Helm revision that the call was approved for. Raises ProviderError if it is gone.
 
-    Revision numbers can be reused, so the call's immutable ID or manifest hash ("template") takes precedence.
+    Revision numbers can be reused, so match by content if the call allows it: by its immutable ID (installation and
+    manifest hash), or else by the manifest hash alone. The requested number decides among identical revisions.
     """
     requested = str(call.parameters["deployment"]).strip()  # a revision number
     target = next((revision for revision in history if str(revision.number) == requested), None)
@@ -328,7 +332,7 @@ def _resolve_target(ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRe
             return target
         return matches[0]  # the latest revision with the approved content
 
-    approved_fingerprint = call.parameters.get("template")
+    approved_fingerprint = call.parameters.get("template")  # the manifest hash
     if approved_fingerprint and (target is None or target.fingerprint != approved_fingerprint):
         # The approved content may have a new revision number.
         target = next((revision for revision in history if revision.fingerprint == approved_fingerprint), None)
@@ -393,10 +397,10 @@ def _list_blocked_statefulsets(
         if workload_ref.kind is not STATEFUL_SET:
             continue
         workload = resources.fetch_by_ref(access, workload_ref)
-        desired = revisions.find_current(workload, revisions.list_revisions(access, workload))
-        if not desired:
+        desired_revision = revisions.find_current(workload, revisions.list_revisions(access, workload))
+        if not desired_revision:
             continue
-        if pods := stale_pods.list_blocking_pods(access, workload, desired):
+        if pods := stale_pods.list_blocking_pods(access, workload, desired_revision):
             blocked.append((workload, pods))
     return blocked
 
