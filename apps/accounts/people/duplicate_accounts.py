@@ -112,35 +112,42 @@ def mark_distinct(person: Person, other_person: Person, *, by: Person | System) 
             f"{person.email} and {other_person.email} are already treated as different people. Nothing was changed."
         )
 
-    title = f"Mark {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as different people"
-    arguments = {"one": str(person.pk), "other": str(other_person.pk)}
-    # A link pair is suspected only because an administrator copied an invite link and could have used it themselves.
-    is_link_pair = other_person.pk in find_link_duplicates(person)
-    involvement = "used one of the two accounts"
-    change = SensitiveChange(
-        action="person.apart",  # the key of the handler that applies the change once it is approved
-        subject=person,
-        title=title,
-        arguments=arguments,
-        affected_permissions=frozenset({APPROVE}),
-        detail=LINK_PAIR_ADVICE if is_link_pair else "",
-        # The approver must be neither of the two.
-        involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
-        # For a link pair, anyone who forms a link pair with `by` does not count as an available approver.
-        ignores_link_duplicates=is_link_pair,
-    )
+    # If an administrator copies an invite link, the new account is suspected of being theirs on that evidence alone.
+    is_only_link_evidence = other_person.pk in find_link_duplicates(person)
+    change = _build_distinction_change(person, other_person, is_only_link_evidence=is_only_link_evidence)
     pending_change = request_second_approval(change, by=by)
     if pending_change:
         return pending_change
 
-    # Without an approver, users may separate only a link pair. System actors, such as commands, may separate any pair.
-    if isinstance(by, Person) and not is_link_pair:
+    # No second approver is available. A user may overrule only that weak evidence; a management command, any evidence.
+    if isinstance(by, Person) and not is_only_link_evidence:
         raise ApplicationError(
             "This change requires approval from another user, but no one is eligible. Nothing was changed. "
             f"{COMMAND_HINT_MESSAGE}"
         )
     _save_distinction(person, other_person, by)
     return None
+
+
+def _build_distinction_change(person: Person, other_person: Person, *, is_only_link_evidence: bool) -> SensitiveChange:
+    """Build the approval request for marking two suspected duplicate accounts as different people.
+
+    `is_only_link_evidence` means that they are suspected only because an administrator copied an invite link.
+    """
+    title = f"Mark {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as different people"
+    involvement = "used one of the two accounts"
+    return SensitiveChange(
+        action="person.apart",  # the key of the handler that applies the change once it is approved
+        subject=person,
+        title=title,
+        arguments={"one": str(person.pk), "other": str(other_person.pk)},
+        affected_permissions=frozenset({APPROVE}),
+        detail=LINK_PAIR_ADVICE if is_only_link_evidence else "",
+        # The approver must be neither of the two.
+        involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
+        # Do not wait for approvers whom a copied invite link also ties to the requester.
+        ignores_link_duplicates=is_only_link_evidence,
+    )
 
 
 def apply_approved_distinction(by: Person, arguments: Mapping[str, str]) -> None:

@@ -129,8 +129,7 @@ def _renew_lease(notification: Notification) -> bool:
 def _send(notification: Notification) -> Outcome:
     """Send the notification, unless the provider shows that an earlier attempt delivered it.
 
-    Provider and decryption failures are returned as outcomes, not raised. Searching a channel's history for the earlier
-    message can outlast this worker's lease, so the `permit` callback renews the lease just before sending.
+    Provider and decryption failures are returned as outcomes, not raised.
     """
     attempt = AttemptContext(
         idempotency_key=str(notification.pk),
@@ -138,7 +137,7 @@ def _send(notification: Notification) -> Outcome:
         marker=str(notification.pk),  # lets a later attempt find the message
         reason=notification.reason,
         deadline_seconds=TIMEOUT_SECONDS,
-        permit=lambda: _renew_lease(notification),
+        permit=lambda: _renew_lease(notification),  # called just before sending, as the lookup may outlast the lease
         run_started_at=notification.created_at,
     )
     try:
@@ -152,7 +151,7 @@ def _send(notification: Notification) -> Outcome:
                 return Outcome(
                     OutcomeKind.SUCCEEDED, observation.summary, evidence=message_details, external_url=permalink
                 )
-            if observation.state is ObservedState.UNREADABLE:
+            if observation.state is ObservedState.UNREADABLE:  # the lookup failed
                 return _resend_unverified(method, attempt, notification, observation.summary)
         return method.send(attempt)
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
@@ -195,25 +194,29 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     earlier_attempts_unsent = notification.attempts == 1 or notification.unsent
     locked.unsent = this_attempt_unsent and earlier_attempts_unsent
     locked.last_error = "" if succeeded else outcome.message[:MAX_ERROR_LENGTH]
-
-    if succeeded:
-        locked.state = "delivered"
-        locked.delivered_at = database_now()
-        locked.next_attempt_at = None
-        locked.external_reference = _get_external_reference(outcome)
-        locked.external_url = _get_permalink(outcome)
-        _record_final_outcome(locked, outcome, events.NOTICE_DELIVERED)
-    elif _should_give_up(locked, outcome):
-        locked.state = "given_up"
-        locked.next_attempt_at = None
-        _record_final_outcome(locked, outcome, events.NOTICE_FAILED)
-    else:
-        mailing.prepare_retry(locked, outcome)
-        locked.state = "waiting"
-        locked.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(locked, outcome))
-        _defer_other_emails(locked, outcome)
+    _advance_state(locked, outcome)
     locked.save()
     return locked.state == "delivered"
+
+
+def _advance_state(notification: Notification, outcome: Outcome) -> None:
+    """Mark the notification as delivered, abandoned or waiting for a retry. The caller saves it."""
+    if outcome.kind is OutcomeKind.SUCCEEDED:
+        notification.state = "delivered"
+        notification.delivered_at = database_now()
+        notification.next_attempt_at = None
+        notification.external_reference = _get_external_reference(outcome)
+        notification.external_url = _get_permalink(outcome)
+        _record_final_outcome(notification, outcome, events.NOTICE_DELIVERED)
+    elif _should_give_up(notification, outcome):
+        notification.state = "given_up"
+        notification.next_attempt_at = None
+        _record_final_outcome(notification, outcome, events.NOTICE_FAILED)
+    else:
+        mailing.prepare_retry(notification, outcome)
+        notification.state = "waiting"
+        notification.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(notification, outcome))
+        _defer_other_emails(notification, outcome)
 
 
 def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
@@ -235,12 +238,11 @@ def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
 
 
 def _record_final_outcome(notification: Notification, outcome: Outcome, event_kind: EventKind) -> None:
-    """Record in the audit log that a notification was delivered or abandoned.
-
-    An email to status page subscribers was already logged with its batch. Its addresses are erased first, so that they
-    are never logged, and only the first failure for a status update gets an event.
-    """
-    if notification.subscribers:
+    """Record in the audit log that a notification was delivered or abandoned."""
+    is_subscriber_batch = notification.subscribers > 0
+    if is_subscriber_batch:
+        # This erases the addresses before anything is logged. The mailing was logged when it was queued, so only its
+        # first failed batch needs an event.
         needs_event = mailing.finalize_notification(notification, outcome)
         if not needs_event:
             return
@@ -280,8 +282,9 @@ def _get_retry_delay(notification: Notification, outcome: Outcome) -> float:
 def _record_delivery_event(notification: Notification, event_kind: EventKind, reason: str) -> None:
     """Write a delivery event to the audit log, except for private and routine personal messages."""
     if notification.connection is None:  # a personal email or push notification
-        if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
-            return  # delivered, or dropped because its approval request closed; both are shown with the request
+        is_routine = event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE
+        if is_routine:
+            return  # the approval request that it is about already shows these outcomes
     elif notification.recipients and get_chat_provider(notification.connection):
         return  # a chat message with recipients is ephemeral: it is private and may contain a personal token
 

@@ -33,20 +33,21 @@ def mark_separate(connection: Connection, *, by: Actor) -> bool:
     ApplicationError if the connection shares nothing with production or targets the same resources.
     """
     connection = _lock(connection, by)
-    shared_use = find_shared_use(connection)
-    if shared_use is None and connection.is_marked_separate:
-        return True
-    if shared_use is None:
+    production_use = find_shared_use(connection)
+    if production_use is None:
+        if connection.is_marked_separate:  # already done
+            return True
         raise ApplicationError(
             f"“{connection.name}” shares no credential with production. Nothing was changed.", code="not_shared"
         )
-    if not shared_use.shared_credential:
+    shares_only_credential = bool(production_use.shared_credential)  # empty if it shares the resources themselves
+    if not shares_only_credential:
         raise ApplicationError(
             f"“{connection.name}” targets production's resources, so it cannot be marked as separate. Nothing was "
             "changed. Point it at another account or project first.",
             code="in_use",
         )
-    is_pending = request_second_approval(_build_change(connection, shared_use), by=by)
+    is_pending = request_second_approval(_build_change(connection, production_use), by=by)
     if is_pending:
         return False
     _save_mark(connection, by)

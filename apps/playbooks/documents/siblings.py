@@ -41,11 +41,11 @@ class Alternatives:
 
 def find_sequence(parent: Section) -> set[Section]:
     """Return the numbered subsections if they are consecutive steps, rather than chapters or alternative methods."""
-    steps = _find_filled_steps(parent)
-    if not steps:
+    steps_with_content = _find_filled_steps(parent)
+    if not steps_with_content:
         return set()
     heading_only_steps = {child for child in list_numbered_steps(parent) if not child.blocks and not child.sections}
-    return steps | heading_only_steps
+    return steps_with_content | heading_only_steps
 
 
 def list_numbered_steps(parent: Section) -> list[Section]:
@@ -66,96 +66,117 @@ def _find_filled_steps(parent: Section) -> set[Section]:
         procedures = [child for child in named_steps if _find_body(child.sections) and _names_rollback(child)]
         return named_steps if len(procedures) < 2 else set()
 
-    steps = set(list_numbered_steps(parent)).intersection(numbered)
-    main_steps = [step for step in steps if not _is_supporting(step)]
-    are_separate_rollbacks = len(main_steps) > 1 and all(_names_rollback(step) for step in main_steps)
-    if len(steps) < 2 or are_separate_rollbacks:
-        return set()
-    imperative_steps = [step for step in steps if _is_imperative(step)]
-    if len(imperative_steps) > len(steps) / 2:  # most titles are orders, such as “Stop the workers”
-        return steps
-    if _read_as_methods(steps):
-        return set()
+    steps = set(list_numbered_steps(parent)).intersection(numbered)  # leaves out guidance, such as “5. Contacts”
+    return steps if _read_as_sequence(steps, parent) else set()
 
-    # Numbers such as 4.2, or a numbered section such as “Contacts”, show that these are chapters.
+
+def _read_as_sequence(steps: set[Section], parent: Section) -> bool:
+    """Return True if the titles of these numbered subsections suggest that they run one after another."""
+    if len(steps) < 2:
+        return False
+    main_steps = [step for step in steps if not _is_supporting(step)]  # without preparation and verification
+    if len(main_steps) > 1 and all(_names_rollback(step) for step in main_steps):
+        return False  # separate procedures, such as “1. App rollback” and “2. Database rollback”
+    imperative_steps = [step for step in steps if _is_imperative(step)]
+    if len(imperative_steps) > len(steps) / 2:
+        return True  # most titles are instructions, such as “Stop the workers”
+    if _read_as_methods(steps) or _has_numbered_chapters(parent, steps):
+        return False  # the numbers label alternative methods or chapters
+    if _is_group(parent):
+        return False  # the parent's title announces several procedures
+    return is_about_rollback(parent) or parent.title_role is Role.STEPS
+
+
+def _has_numbered_chapters(parent: Section, steps: set[Section]) -> bool:
+    """Return True if a subsection has a number such as 4.2, or is numbered guidance such as “5. Contacts”."""
+    numbered = [child for child in parent.filled_sections if child.is_numbered]
     has_subchapter = any(child.is_subchapter for child in numbered)
     has_guidance_chapter = any(child.title_role in CHAPTER_ROLES for child in numbered if child not in steps)
-    if has_subchapter or has_guidance_chapter or _is_group(parent):
-        return set()
-    is_procedure = is_about_rollback(parent) or parent.title_role is Role.STEPS
-    return steps if is_procedure else set()
+    return has_subchapter or has_guidance_chapter
 
 
 def find_alternatives(parent: Section, candidates: Sequence[Section], sequence: Collection[Section]) -> Alternatives:
-    """Return the subsections that appear to exclude each other, and whether that is certain enough not to ask.
+    """Return the subsections of a runbook section that appear to be alternative procedures.
 
     `candidates` are the subsections that may hold steps, and `sequence` those that read as consecutive steps.
     """
-    main_sections = [child for child in candidates if not _is_supporting(child)]
-    if parent.role is Role.GROUP:
+    main_sections = [child for child in candidates if not _is_supporting(child)]  # without preparation or verification
+    if parent.role is Role.GROUP:  # already known to contain one procedure per subsection
         return Alternatives(main_sections)
 
-    # Outside a sequence, any rollback next to a section called “Option …” is an option too.
-    labelled_options = [child for child in main_sections if child.is_option]
-    options = labelled_options
-    if not sequence:
-        options = [child for child in main_sections if child.is_option or recovers(child)]
-    if labelled_options and len(options) > 1:
-        return Alternatives(options, is_certain=len(labelled_options) > 1)
+    options = [child for child in main_sections if child.is_option]  # titled “Option …”
+    if len(options) > 1 and sequence:
+        return Alternatives(options)
+    if options and not sequence:  # a rollback beside an option is an unlabelled option
+        options_and_rollbacks = [child for child in main_sections if child.is_option or recovers(child)]
+        if len(options_and_rollbacks) > 1:
+            return Alternatives(options_and_rollbacks, is_certain=len(options) > 1)
+    return _find_unlabelled_alternatives(parent, main_sections, sequence)
 
-    if sequence:
-        steps = [child for child in main_sections if child in sequence]
+
+def _find_unlabelled_alternatives(
+    parent: Section, sections: list[Section], sequence: Collection[Section]
+) -> Alternatives:
+    """Guess which subsections are alternative procedures. Those in `sequence` read as consecutive steps."""
+    if sequence:  # even apparent steps may each be a whole rollback
+        steps = [section for section in sections if section in sequence]
         guess = Alternatives(_find_competing(steps), is_certain=False)
-    elif parent.is_step:
-        guess = Alternatives(_find_competing(main_sections), is_certain=False)
+    elif parent.is_step:  # so may the parts of a single step
+        guess = Alternatives(_find_competing(sections), is_certain=False)
     else:
-        guess = _guess_alternatives(parent, main_sections)
+        guess = _guess_alternatives(parent, sections)
     if len(guess.sections) < 2:
         return Alternatives()
-
-    # Ask the author if several have rollback commands (`effects`), or if some numbered sections would be left out.
-    # In both cases they may be meant to run in order.
-    rollbacks = [child for child in guess.sections if child.effects]
-    is_numbered = guess.sections[0].is_numbered
-    skips_steps = is_numbered and any(step not in guess.sections for step in list_numbered_steps(parent))
-    if len(rollbacks) > 1 or skips_steps:
+    if _may_run_in_order(guess.sections, parent):
         return Alternatives(guess.sections, is_certain=False)
     return guess
+
+
+def _may_run_in_order(sections: Sequence[Section], parent: Section) -> bool:
+    """Return True if several sections have rollback commands, or if they are only part of a numbered list."""
+    with_rollback_commands = [section for section in sections if section.effects]
+    is_numbered = sections[0].is_numbered
+    is_partial_list = is_numbered and any(step not in sections for step in list_numbered_steps(parent))
+    return len(with_rollback_commands) > 1 or is_partial_list
 
 
 def _guess_alternatives(parent: Section, mains: list[Section]) -> Alternatives:
     """Guess which subsections are separate procedures, where no heading says “Option” or “Step”.
 
-    `mains` are the subsections other than preparation, verification and guidance. The author is asked about a result
-    that is not certain.
+    `mains` are the subsections other than preparation, verification and guidance.
     """
-    recoveries = [child for child in mains if recovers(child)]  # rollbacks and hotfixes
-    non_imperative = [child for child in mains if not _is_imperative(child)]  # imperative titles suggest steps
+    rollbacks = [child for child in mains if recovers(child)]  # includes hotfixes
+    if _is_group(parent):  # the parent's title announces several procedures
+        return _guess_group_alternatives(mains, rollbacks)
 
-    # The parent's title announces several procedures.
-    if _is_group(parent):
-        separate = mains
-        if recoveries:
-            separate = [child for child in mains if child in recoveries or child in non_imperative]
-        return Alternatives(separate, is_certain=separate == recoveries)
+    is_list_of_methods = all(child.is_numbered for child in mains) and _read_as_methods(mains)
+    if is_list_of_methods and not parent.is_document:  # top-level numbers are chapters
+        all_are_rollbacks = mains == rollbacks and all(_names_rollback(child) for child in mains)
+        return Alternatives(mains, is_certain=all_are_rollbacks)
 
-    # The subsections are a numbered list of methods.
-    are_numbered = all(child.is_numbered for child in mains)
-    if are_numbered and _read_as_methods(mains) and not parent.is_document:
-        all_name_rollbacks = all(_names_rollback(child) for child in mains)
-        return Alternatives(mains, is_certain=mains == recoveries and all_name_rollbacks)
+    if rollbacks:
+        return _guess_rollback_alternatives(parent, mains, rollbacks)
+    if is_complete(parent) or _find_body(mains):
+        return Alternatives([])  # the only procedure is in the parent's own text or its “Steps” subsection
+    # No rollback was recognised, so any subsection may be one, unless its title is an instruction.
+    return Alternatives([child for child in mains if not _is_imperative(child)], is_certain=False)
 
-    # The procedure is known if a subsection or the parent's own text is a rollback, or one is titled like “Steps”.
-    has_known_procedure = recoveries or is_complete(parent) or _find_body(mains)
-    if not has_known_procedure:
-        return Alternatives(non_imperative, is_certain=False)
 
-    # Next to a rollback in a rollback chapter, a section with its own numbered steps is another procedure.
-    separate = recoveries
+def _guess_group_alternatives(sections: list[Section], rollbacks: list[Section]) -> Alternatives:
+    """Pick the procedures under a heading that announces several. Certain only if all are recognised `rollbacks`."""
+    procedures = sections
+    if rollbacks:  # beside a rollback, an instruction such as “Clear the cache” is only a step
+        procedures = [section for section in sections if section in rollbacks or not _is_imperative(section)]
+    return Alternatives(procedures, is_certain=procedures == rollbacks)
+
+
+def _guess_rollback_alternatives(parent: Section, sections: list[Section], rollbacks: list[Section]) -> Alternatives:
+    """Treat each of the `rollbacks` as a procedure. Certain only if all have titles like “Database rollback”."""
+    procedures = rollbacks
     is_rollback_chapter = has_rollback_title(parent) and not parent.is_document
-    if recoveries and is_rollback_chapter:
-        separate = [child for child in mains if child in recoveries or _is_self_contained(child)]
-    return Alternatives(separate, is_certain=all(_names_rollback(child) for child in separate))
+    if is_rollback_chapter:  # here, any section with its own numbered steps is a procedure too
+        procedures = [section for section in sections if section in rollbacks or _is_self_contained(section)]
+    return Alternatives(procedures, is_certain=all(_names_rollback(section) for section in procedures))
 
 
 def find_fallbacks(candidates: Sequence[Section]) -> Alternatives:
@@ -164,7 +185,8 @@ def find_fallbacks(candidates: Sequence[Section]) -> Alternatives:
     for previous, section in pairwise(candidates):
         if FALLBACK_RE.match(section.title):
             sections += [previous, section]
-    return Alternatives(list(dict.fromkeys(sections)), is_certain=False)
+    unique_sections = list(dict.fromkeys(sections))
+    return Alternatives(unique_sections, is_certain=False)
 
 
 def are_checkout_and_deployment(sections: Sequence[Section]) -> bool:
@@ -180,12 +202,15 @@ def find_main_sections(candidates: Sequence[Section]) -> list[Section]:
 
 def may_hold_steps(section: Section, parent: Section) -> bool:
     """Return True if a section that is not a numbered step may be, or contain, steps."""
-    if section.title_role in (Role.PREREQUISITES, Role.CHECKLIST):  # such as a checklist with the commands for a backup
+    # A checklist or list of prerequisites has steps only if it gives commands for preparation, such as a backup.
+    if section.title_role in (Role.PREREQUISITES, Role.CHECKLIST):
         return section.has_commands and bool(PREPARATION_RE.search(section.title))
     if section.guidance_role:  # the heading announces something other than steps, such as contacts
         return False
     if parent.role is Role.GROUP:  # in a container of procedures, any non-empty subsection may be one
         return bool(section.blocks or section.sections)
+
+    # Plain prose also counts as a step under a title such as “Clear the cache” or “Verification”.
     has_text = any(descendant.blocks for descendant in section.body)
     has_imperative_title = bool(IMPERATIVE_RE.match(section.title)) and not parent.is_document
     title_implies_step = has_imperative_title or section.title_role is Role.VERIFICATION
@@ -198,12 +223,14 @@ def recovers(section: Section) -> bool:
 
     `section.effects` is what its commands can roll back: the deployment, the source or the data.
     """
-    has_other_role = section.title_role not in (None, Role.STEPS)
-    if has_other_role or not section.has_instructions:
+    is_guidance_or_verification = section.title_role not in (None, Role.STEPS)
+    if is_guidance_or_verification or not section.has_instructions:
         return False
     is_only_preparation = PREPARATION_RE.search(section.title) and not section.effects
     if is_only_preparation:
         return False
+
+    # Judge by the headings first, then by the commands. A heading such as “Verify the rollback” does not count.
     headings = [descendant for descendant in section.body if descendant.title_role is not Role.VERIFICATION]
     if any(map(has_rollback_title, headings)) or HOTFIX_RE.search(section.title):
         return True
@@ -223,11 +250,11 @@ def continues(section: Section, parent: Section, mains: Sequence[Section]) -> bo
     precedes_rollback = bool(mains) and section.line < mains[0].line
     if is_deployment and precedes_rollback:
         return False  # a deployment can only follow the rollback
-    # A general document with a rollback chapter is a handbook, whose other chapters are not part of the rollback.
-    is_general_document = parent.is_document and not has_rollback_title(parent)
-    if is_general_document and parent.has_rollback_subsection:
-        return False
-    return _is_imperative(section) and section.title_role in (None, Role.STEPS)
+    is_handbook = parent.is_document and not has_rollback_title(parent) and parent.has_rollback_subsection
+    if is_handbook:
+        return False  # rollback is one chapter of the document, and the other chapters are unrelated
+    is_guidance_or_verification = section.title_role not in (None, Role.STEPS)
+    return _is_imperative(section) and not is_guidance_or_verification
 
 
 def has_own_steps(section: Section) -> bool:
@@ -252,6 +279,7 @@ def _read_as_methods(numbered: Collection[Section]) -> bool:
     chapters = [section for section in numbered if any(child.is_subchapter for child in section.sections)]
     if len(chapters) > 1:  # several have numbered parts of their own, such as 2.1
         return True
+    # Steps are instructions (“Stop the workers”), preparation or verification. Methods are like “Manual rollback”.
     has_step_title = any(_is_imperative(section) or _is_supporting(section) for section in numbered)
     has_method_title = any(section.short_title.lower().endswith(" rollback") for section in numbered)
     return has_method_title and not has_step_title
@@ -259,27 +287,31 @@ def _read_as_methods(numbered: Collection[Section]) -> bool:
 
 def _find_competing(steps: Sequence[Section]) -> list[Section]:
     """Return the steps that may each be a whole rollback, and so may be alternatives. Last resorts are ignored."""
-    regular = [step for step in steps if not LAST_RESORT_RE.search(step.title)]
-    rollbacks = [step for step in regular if step.effects or _reads_as_rollback(step)]
-    # If all of them have recognised rollback commands (`effects`), `_separate_rollbacks` compares them instead.
-    has_rollback_without_command = any(not step.effects for step in rollbacks)
-    if len(rollbacks) > 1 and has_rollback_without_command:
+    candidates = [step for step in steps if not LAST_RESORT_RE.search(step.title)]
+    # A rollback is recognised by its commands (`effects`) or else by its wording.
+    rollbacks = [step for step in candidates if step.effects or _reads_as_rollback(step)]
+    all_have_commands = all(step.effects for step in rollbacks)  # if so, `_separate_rollbacks` handles them later
+    if len(rollbacks) > 1 and not all_have_commands:
         return rollbacks
+    return _find_rollback_variants(candidates)
 
-    # Otherwise look for variants of one rollback: those that run the same command, or that each name a platform.
-    recoveries = [step for step in regular if recovers(step) and not step.is_step]  # not those titled “Step N”
-    if variants := _find_same_command(recoveries):
+
+def _find_rollback_variants(sections: Sequence[Section]) -> list[Section]:
+    """Return the rollbacks that run the same command, or else those that name a platform. Ignores “Step N” sections."""
+    rollbacks = [section for section in sections if recovers(section) and not section.is_step]
+    if variants := _find_same_command(rollbacks):
         return variants
-    return [step for step in recoveries if PLATFORM_RE.search(step.title)]
+    return [section for section in rollbacks if PLATFORM_RE.search(section.title)]
 
 
 def _reads_as_rollback(step: Section) -> bool:
     """Return True if the section reads as a method of rolling back, such as “Via the dashboard”, not as one action."""
     only_inspects = step.has_commands and step.is_read_only
-    if step.is_step or _is_imperative(step) or only_inspects:
+    is_titled_as_action = step.is_step or _is_imperative(step)  # “Step 2” or “Stop the workers”
+    if is_titled_as_action or only_inspects:
         return False
     says_to_roll_back = any(_says_to_roll_back(block.text) for block in step.blocks if block.kind is BlockKind.ITEM)
-    if step.is_option or says_to_roll_back:
+    if step.is_option or says_to_roll_back:  # an option has a title such as “Option B”
         return True
     return has_rollback_title(step) and step.has_instructions
 
@@ -291,7 +323,7 @@ def _says_to_roll_back(item: str) -> bool:
 
 
 def _find_same_command(sections: Sequence[Section]) -> list[Section]:
-    """Return the sections whose titles start with the same word and that run the same command."""
+    """Return the first group of two or more sections that share a command and the first word of their title."""
     groups = defaultdict(list)
     for section in sections:
         first_word, _, _ = section.title.partition(" ")

@@ -32,11 +32,11 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
 
     The steps' attempts should be prefetched. Never returns None for a run that needs an operator.
     """
-    # While the run is being undone, these are in undo order, so the first is the current one.
-    undoable_positions = list_undoable_positions(rollback) if rollback.compensating else []
-    for step in steps:
-        if undoable_positions and step.position == undoable_positions[0]:
-            return step
+    if rollback.compensating:  # the run is undoing its steps
+        next_undo_position = next(iter(list_undoable_positions(rollback)), None)
+        for step in steps:
+            if step.position == next_undo_position:
+                return step
 
     # A cleanup step turns off what an earlier step turned on. It runs even if a step before it is unfinished.
     cleanup_positions = map_cleanup_steps(active_toggles)
@@ -48,27 +48,25 @@ def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles:
     for step in steps:
         if not step.is_finished:
             return step
+    # Every step has finished, but an operator still needs a step to resume from.
     return steps[-1] if rollback.state == RollbackState.NEEDS_OPERATOR else None
 
 
 def awaits_resume(rollback: Rollback, step: Step) -> bool:
-    """Return True if the run has stopped at this step and an operator only has to resume it.
-
-    A step that is stuck, running or refused approval needs a decision instead, such as a retry or a skip. The
-    exception is a run that is undoing its steps (`compensating`) and will undo this one next.
-    """
+    """Return True if the run has stopped at this step and can be resumed without a decision to retry or skip it."""
     step_needs_decision = step.state in STUCK_STEP_STATES or step.state == StepState.RUNNING or is_approval_denied(step)
     if rollback.state != RollbackState.NEEDS_OPERATOR:
         return False
-    if step_needs_decision and not rollback.compensating:
+    is_undoing_steps = rollback.compensating
+    if step_needs_decision and not is_undoing_steps:
         return False
 
     steps = list(rollback.steps.prefetch_related("attempts"))
-    active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
+    active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)  # what the run still has to turn off
     if find_current_step(rollback, steps, active_toggles) != step:
         return False
     if step_needs_decision:
-        return is_next_to_undo(rollback, step)
+        return is_next_to_undo(rollback, step)  # undoing the step makes the decision unnecessary
     return True
 
 

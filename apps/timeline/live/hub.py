@@ -149,7 +149,7 @@ class Hub:
         return self.last_seq[organisation_id]  # newer events arrive as separate frames
 
     async def get_fragment(self, topic: Topic, seq: int) -> Fragment:
-        """Return the topic's current fragment. Concurrent callers, as after a restart, share one rendering."""
+        """Return the topic's HTML fragment as of event number `seq`. Concurrent callers share one rendering."""
         if topic in self.render_cache:
             cached_seq, rendered_at, fragment = self.render_cache[topic]
             if cached_seq == seq and time.monotonic() - rendered_at < RENDER_CACHE_SECONDS:
@@ -226,17 +226,22 @@ class Hub:
         while True:
             await asyncio.sleep(CREDENTIAL_CHECK_SECONDS)
             try:
-                for kind, filter_valid in _credential_validators.items():
-                    viewers_of_kind = [viewer for viewer in self._list_viewers() if viewer.credential.kind == kind]
-                    if not viewers_of_kind:
-                        continue
-                    keys = {viewer.credential.key for viewer in viewers_of_kind}
-                    valid_keys = await self.run_in_thread(partial(filter_valid, keys))
-                    for viewer in viewers_of_kind:
-                        if viewer.credential.key not in valid_keys:
-                            viewer.close()
+                for kind in _credential_validators:
+                    await self._close_streams_with_invalid_credential(kind)
             except Exception:
                 logger.exception("Could not validate stream credentials; retrying in %ss.", CREDENTIAL_CHECK_SECONDS)
+
+    async def _close_streams_with_invalid_credential(self, kind: str) -> None:
+        """Validate all credentials of one kind, such as sessions, and close the streams that use an invalid one."""
+        viewers = [viewer for viewer in self._list_viewers() if viewer.credential.kind == kind]
+        if not viewers:
+            return
+        filter_valid = _credential_validators[kind]
+        keys = {viewer.credential.key for viewer in viewers}
+        valid_keys = await self.run_in_thread(partial(filter_valid, keys))
+        for viewer in viewers:
+            if viewer.credential.key not in valid_keys:
+                viewer.close()
 
     async def _broadcast_new_events(self, organisation_id: UUID) -> None:
         """Read an organisation's new events and queue the resulting frames for its viewers."""
@@ -248,16 +253,18 @@ class Hub:
         self.last_seq[organisation_id] = events[-1].seq or 0
         if len(events) == EVENT_PAGE_SIZE:
             self.wake(organisation_id)  # a full page means that there may be more
-        if any(event.kind.startswith(ACCESS_EVENT_PREFIXES) for event in events):
+        permissions_may_have_changed = any(event.kind.startswith(ACCESS_EVENT_PREFIXES) for event in events)
+        if permissions_may_have_changed:
             for viewer in self.viewers[organisation_id]:
                 viewer.request_permission_check()
+
         for topic, viewers in _group_by_topic(self.viewers[organisation_id]).items():
             frames = await self.run_in_thread(partial(build_frames, topic, events))
             for seq, frame in frames:
                 for viewer in viewers:
-                    if isinstance(frame, Fragment):
+                    if isinstance(frame, Fragment):  # HTML, of which a viewer needs only the changed parts
                         viewer.enqueue_changes(seq, frame)
-                    else:
+                    else:  # a serialised event
                         viewer.enqueue(seq, frame)
 
     async def _refresh_topics(self) -> None:

@@ -199,5 +199,6 @@ def _parse_window_bound(seconds: object) -> datetime | None:
     An implausible value is clamped to the supported range, since dropping a bound would rule out every restore.
     """
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
-        seconds = min(max(seconds, MIN_TIMESTAMP.timestamp()), MAX_TIMESTAMP.timestamp() - 1)
+        max_seconds = MAX_TIMESTAMP.timestamp() - 1  # MAX_TIMESTAMP itself is out of range
+        seconds = min(max(seconds, MIN_TIMESTAMP.timestamp()), max_seconds)
     return parse_timestamp(seconds, allow_epoch=True)
