@@ -149,12 +149,14 @@ def plan_edits(
     local_images: Mapping[str, str],
     moving_names: Collection[str],
 ) -> Edits:
-    """Choose how to point each service at its image: set a variable, move a local tag, or pin it with a hold.
+    """Plan the least intrusive edit that makes Docker Compose start each service with its image in `images`.
 
-    A hold is a block in the override file. `moving_names` are names, such as `app:latest`, seen on several images.
+    In order of preference: set a variable, move a local tag, or pin the image in the override file (a hold).
+    `local_images` maps names to image IDs. `moving_names`, such as `app:latest`, have been seen on several images.
     """
     hold = Hold.read(project)
-    config = project.preview_config(hold.team_text, variables={})  # without any existing hold
+    override_without_hold = hold.team_text
+    config = project.preview_config(override_without_hold, variables={})
     # A service in an existing hold needs an edit even if its image stays, because the hold is rewritten.
     images_to_set = {
         service: image
@@ -163,7 +165,7 @@ def plan_edits(
     }
     edits = Edits(project, hold, images_to_set, local_images)
 
-    # A service is unresolved while Compose would start the wrong image for it. Try the least intrusive edit first.
+    # A service is unresolved while Compose would start the wrong image for it.
     stable_services = [
         service
         for service in edits.list_unresolved(config)
@@ -183,10 +185,9 @@ def plan_edits(
 
 
 def _has_stable_name(image: Image, configured_name: str, moving_names: Collection[str]) -> bool:
-    """Return whether the name that the image was deployed with should still mean that image after a pull.
+    """Return whether pulling `image.name` should still give this image, as with `app:1.2.3` but not `app:latest`.
 
-    `app:1.2.3` is stable, and `app:latest` is not. `configured_name` is the service's current name in Compose, which
-    points to another image. `moving_names` are those that have been seen on several images.
+    `configured_name` is the name of the image being replaced. `moving_names` have been seen on several images.
     """
     deployed = ImageName.parse(image.name)
     configured = ImageName.parse(configured_name)
@@ -194,6 +195,7 @@ def _has_stable_name(image: Image, configured_name: str, moving_names: Collectio
         return bool(deployed.repository)  # a bare image ID cannot be pulled
     if not deployed.has_version_tag:
         return False
+    # If the old and the new image have the same name, that tag has moved.
     has_moved = deployed.key == configured.key or deployed.key in moving_names
     # If "1.2.3" is configured, then "1.2" is a floating tag that follows the latest 1.2.x.
     is_version_range = configured.tag.startswith(f"{deployed.tag}.")
@@ -213,6 +215,30 @@ def _plan_variables(
     except JobRejectedError:  # Compose cannot print every valid file uninterpolated; the caller has other options
         return config
 
+    assignments = _choose_variables(edits, templates, services, images)
+    must_use_override_file = _is_only_override_writable(edits)
+    if not assignments.variables or must_use_override_file:
+        return config
+
+    # A variable may be shared, so check that setting it does not also change other services.
+    edited_config = edits.project.preview_config(override_text, assignments.variables)
+    if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **assignments.tags}):
+        return config
+    edits.variables = assignments.variables
+    edits.tags = assignments.tags
+    return edited_config
+
+
+@dataclass(frozen=True)
+class _VariableAssignments:
+    variables: dict[str, str]
+    tags: dict[str, str]  # the image ID for each tag that a variable needs and that no longer exists locally
+
+
+def _choose_variables(
+    edits: Edits, templates: ProjectConfig, services: Collection[str], images: Mapping[str, Image]
+) -> _VariableAssignments:
+    """Return the variable values that select the services' images. `templates` is the uninterpolated configuration."""
     variables = {}
     tags = {}
     for service in services:
@@ -221,26 +247,18 @@ def _plan_variables(
         if not match or match["name"] in edits.project.settings.variables:
             continue
         image = images[service]
-        name = ImageName.parse(image.name)
-        tag = f"{name.tag}@{name.digest}" if name.digest else name.tag
+        image_name = ImageName.parse(image.name)
+        tag = f"{image_name.tag}@{image_name.digest}" if image_name.digest else image_name.tag
         sets_only_tag = bool(match["prefix"])  # `app:${TAG}` as opposed to `${IMAGE}`
         variables[match["name"]] = tag if sets_only_tag else image.name
-        if name.key not in edits.local_images and not name.digest:  # the tag was removed locally, so recreate it
-            tags[name.key] = image.id
+        if image_name.key not in edits.local_images and not image_name.digest:  # recreate a tag that was removed
+            tags[image_name.key] = image.id
+    return _VariableAssignments(variables, tags)
 
-    # Give way to the override file if only that is writable. If neither is, go on, so the error names the env file.
-    is_env_file_writable = compose_files.is_writable(edits.project.env_path)
-    must_use_override_file = not is_env_file_writable and compose_files.is_writable(edits.hold.path)
-    if not variables or must_use_override_file:
-        return config
 
-    # A variable may be shared, so check that setting it does not also change other services.
-    edited_config = edits.project.preview_config(override_text, variables)
-    if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **tags}):
-        return config
-    edits.variables = variables
-    edits.tags = tags
-    return edited_config
+def _is_only_override_writable(edits: Edits) -> bool:
+    # If neither file is writable, the env file is still tried, so that the error names it.
+    return not compose_files.is_writable(edits.project.env_path) and compose_files.is_writable(edits.hold.path)
 
 
 def _has_unintended_image_change(
@@ -273,9 +291,12 @@ def _is_local_build(config: ProjectConfig, service: str, images: Mapping[str, Im
         needs_same_image = other in images and images[other].id == image.id
         if not needs_same_image and other not in config.one_off_services:
             return False
+    return _keeps_local_tag(config, sharing_services, image)
 
-    # The moved tag must survive `docker compose up`, so Compose must neither pull nor always rebuild the image.
-    definitions = [config.services[other] for other in sharing_services]
+
+def _keeps_local_tag(config: ProjectConfig, services: Collection[str], image: Image) -> bool:
+    """Return whether the services' image is built locally, and `docker compose up` will not pull or rebuild it."""
+    definitions = [config.services[service] for service in services]
     is_built = any("build" in definition for definition in definitions)
     is_always_built = any(definition.get("pull_policy") == "build" for definition in definitions)
     allows_pull = any("image" in definition and definition.get("pull_policy") != "never" for definition in definitions)

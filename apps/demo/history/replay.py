@@ -50,6 +50,7 @@ class HistoryReplay:
     """Creates the services in `data`, then replays its releases, incidents and drills in chronological order."""
 
     def __init__(self, portal: Environment, people: Mapping[str, Person]) -> None:
+        """`portal` is the demo team's main environment, and `people` has one person per role slug."""
         self.portal = portal
         self.people = people
         self.organisation = portal.organisation
@@ -143,7 +144,7 @@ class HistoryReplay:
     def _start_incident(self, past: data.PastIncident, started_at: datetime) -> None:
         """Declare a past incident, identify its cause, replay any rollback, and schedule its resolution and closure."""
         investigating_text, identified_text, _ = past.updates
-        environment, *regions = self._get_environments(past)
+        environment, *other_environments = self._get_environments(past)
         declared_at = started_at + past.detection_minutes * MINUTE
         with backdated(declared_at):
             incident = incidents.declare(
@@ -157,8 +158,8 @@ class HistoryReplay:
                 externally_visible=True,
                 affected_users_percent=past.affected_users_percent,
             )
-            if regions:
-                scope.add_environments(incident, regions, by=self.commander)
+            if other_environments:
+                scope.add_environments(incident, other_environments, by=self.commander)
         _backdate_declaration(incident, declared_at)
         self._post_update(incident, investigating_text, IncidentState.INVESTIGATING, declared_at + MINUTE)
 
@@ -167,10 +168,11 @@ class HistoryReplay:
         with backdated(identified_at):
             incidents.identify(incident, by=self.commander, suspect=environment.live if past.rollback else None)
         self._post_update(incident, identified_text, IncidentState.IDENTIFIED, identified_at + MINUTE / 2)
-        if past.rollback and regions:
-            replay_group(incident, self.people, identified_at + MINUTE, stages=[[environment], regions])
+        if past.rollback and other_environments:
+            replay_group(incident, self.people, identified_at + MINUTE, stages=[[environment], other_environments])
         elif past.rollback:
             replay_rollback(incident, self.people, identified_at + MINUTE, past.rollback)
+
         resolved_at = started_at + past.duration_minutes * MINUTE
         closed_at = resolved_at + timedelta(hours=22)
         self.schedule.append(ScheduledAction(resolved_at, partial(self._resolve, incident, past)))
@@ -220,7 +222,7 @@ class HistoryReplay:
 
 
 def _list_releases(service_slug: str, region_name: str) -> list[data.PastRelease]:
-    """Return the service's releases that reached the region, including the `earlier_version` listed for the region."""
+    """Return the service's releases in a region: those since the region was added, and optionally one older one."""
     earlier_versions = {
         region.name: region.earlier_version for region in data.REGIONS if region.service == service_slug
     }

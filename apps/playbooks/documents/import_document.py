@@ -125,8 +125,8 @@ def _import_complete_playbook(source: DocumentSource) -> ImportResult | None:
     report.mark_needs_decision(CREDENTIAL_IN_YAML_MESSAGE, *secret_lines)
     if yaml_playbook := parse_yaml_playbook(source.lines, report):
         return ImportResult(source, {0: yaml_playbook}, report.finalise())
-    if printed := parse_embedded_playbook(source.lines, report):
-        definition, omissions = printed
+    if embedded_playbook := parse_embedded_playbook(source.lines, report):
+        definition, omissions = embedded_playbook
         return ImportResult(source, {0: definition}, report.finalise(), omissions=omissions)
     return None
 
@@ -144,12 +144,7 @@ def _read_outline(source: DocumentSource, choices: Choices) -> Outline:
     root = build_section_tree(parse_blocks(document.lines), document.details_ends)
     title = next((section.title for section in root.walk() if section.heading), "")
 
-    # Earlier versions saved a role override in `corrections`, as a category for the section's heading line.
-    legacy_roles = {
-        line: ROLES_BY_CATEGORY[name] for line, name in choices.corrections.items() if name in ROLES_BY_CATEGORY
-    }
-    choices = replace(choices, roles={**legacy_roles, **choices.roles})
-
+    choices = _upgrade_role_overrides(choices)
     role_questions = assign_roles(root, choices)
     selector = DraftSelector(root, choices, questions=role_questions)
     drafts = selector.select(title)
@@ -168,6 +163,14 @@ def _read_outline(source: DocumentSource, choices: Choices) -> Outline:
     )
 
 
+def _upgrade_role_overrides(choices: Choices) -> Choices:
+    """Copy the section role overrides that earlier versions saved under `corrections` into `roles`."""
+    legacy_roles = {
+        line: ROLES_BY_CATEGORY[name] for line, name in choices.corrections.items() if name in ROLES_BY_CATEGORY
+    }
+    return replace(choices, roles={**legacy_roles, **choices.roles})
+
+
 @dataclass
 class _PlaybookBuilder:
     """Builds the playbook for each draft, and records what became of each line."""
@@ -179,31 +182,25 @@ class _PlaybookBuilder:
     slugs: set[str] = field(default_factory=set)
 
     def build(self, draft: Draft) -> Definition:
-        """Build the draft's playbook, and record in the report what became of each of its lines."""
+        """Build one playbook from its part of the document (`draft`), and report how each line was imported."""
         mentions_sev0 = bool(re.search(r"(?i)\bsev[ -]?0\b", "\n".join(self.outline.source.lines)))
         names = tuple(other.name for other in self.outline.drafts)
+        # Guidance is any content other than steps, such as contacts and decision rules.
         extractor = GuidanceExtractor(severity_from_zero=mentions_sev0, name=draft.name, draft_names=names)
         guidance_blocks = [classified for entry in draft.guidance for classified in _iter_guidance_blocks(entry)]
         fields: dict[str, Any] = {"version": 1, "slug": self._make_unique_slug(draft), "name": draft.name[:120]}
         fields |= self._read_front_matter()
         fields |= extractor.extract(guidance_blocks)
 
+        converter = BlankConverter(fields.get("inputs", {}))  # turns blanks such as <VERSION> into playbook inputs
         # One step of the document can become several playbook steps, or none.
-        converter = BlankConverter(fields.get("inputs", {}))
         playbook_steps = {step: step.build_fields(converter) for step in draft.steps}
         fields["inputs"] = converter.inputs
         fields["steps"] = list(chain.from_iterable(playbook_steps.values()))
 
         if HOTFIX_RE.search(draft.name) and not ROLLBACK_RE.search(draft.name):
             fields["kind"] = "forward"  # a fix-forward playbook, not a rollback
-        if self.service:
-            fields["fits"] = {"services": [self.service]}  # restricts the playbook to this service
-        elif fields.get("decisions"):
-            # Decision rules recommend whether to roll back, and would apply to every service. Drop and flag them.
-            del fields["decisions"]
-            for part in guidance_blocks:
-                if part.category is BlockCategory.RULE:
-                    extractor.open_decisions.setdefault(part.block.first_line, NO_SERVICE_MESSAGE)
+        self._restrict_to_service(fields, guidance_blocks, extractor)
         can_lose_data = any("losses" in step for step in fields["steps"])
         if can_lose_data:
             recovery_defaults = {"reach": "data", "data_loss": "possible"}
@@ -216,6 +213,21 @@ class _PlaybookBuilder:
         self._report_steps(playbook_steps)
         self._report_guidance(guidance_blocks, extractor)
         return definition
+
+    def _restrict_to_service(
+        self, fields: dict[str, Any], blocks: Sequence[ClassifiedBlock], extractor: GuidanceExtractor
+    ) -> None:
+        """Restrict the playbook to the service that the author selected.
+
+        Without one, its rules on when to roll back would apply to every service, so drop them and flag their lines.
+        """
+        if self.service:
+            fields["fits"] = {"services": [self.service]}
+        elif fields.get("decisions"):
+            del fields["decisions"]
+            for classified in blocks:
+                if classified.category is BlockCategory.RULE:
+                    extractor.open_decisions.setdefault(classified.block.first_line, NO_SERVICE_MESSAGE)
 
     def _report_steps(self, playbook_steps: Mapping[DraftStep, Sequence[dict[str, Any]]]) -> None:
         """Report the lines of each document step, with the position of the first playbook step that it became."""
@@ -256,7 +268,7 @@ class _PlaybookBuilder:
         for classified in blocks:
             line = classified.block.first_line
             lines = classified.block.lines
-            if line in extractor.skipped_lines:
+            if line in extractor.skipped_lines:  # it belongs to another playbook, or is only a heading
                 continue
             if line in extractor.open_decisions:  # a problem that the author must resolve
                 self.report.mark_needs_decision(extractor.open_decisions[line], *lines)
@@ -267,9 +279,9 @@ class _PlaybookBuilder:
                 self.report.mark_understood(extractor.line_notes.get(line, description), *lines)
 
     def report_remaining_lines(self) -> None:
-        """Report the lines that no draft used, and those that were redacted or skipped before parsing."""
-        self.report.draft = ""  # these outcomes belong to no particular draft
-        # `mark_kept` (kept only in the source document) ignores lines that are already reported, so try every block.
+        """Report the lines that were not imported into any playbook: unused, redacted or skipped before parsing."""
+        self.report.draft = ""  # these lines belong to no particular playbook
+        # `mark_kept` reports a line as left in the source document. It skips lines that are already reported.
         for entry in self.outline.entries:
             for classified in entry.blocks:
                 is_heading = classified.category is BlockCategory.HEADING or classified.block.kind is BlockKind.HEADING

@@ -72,7 +72,7 @@ def _needs_backup(step: Step, catalogue: Catalogue) -> bool:
     """Return True if the step can never be undone, or restores data without a preview of the data loss."""
     if not isinstance(step, ActionStep):
         return is_data_restore(step, catalogue)
-    candidates = catalogue.get_actions(step.use)
+    candidates = catalogue.get_actions(step.use)  # each provider's implementation of the action
     destructive = [candidate for candidate in candidates if candidate.action.risk is Risk.DESTRUCTIVE]
     has_loss_preview = all(candidate.reports_loss for candidate in destructive)
     if is_data_restore(step, catalogue) and not has_loss_preview:

@@ -280,21 +280,25 @@ def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterato
     """
     input_names = {declaration.name for declaration in definition.inputs}
     for path, text in iter_readable_texts(definition):
-        if not TEMPLATE_PATH_RE.match(path):
+        if not TEMPLATE_PATH_RE.match(path):  # this field does not support placeholders
             continue
         for match in iter_escapes(text):
-            preceding_text = text[: match.start()]
-            if preceding_text.endswith(("{", "$", "%")):
-                continue  # deliberate syntax, such as ${{ name }}
-            name = match["escaped"].strip()
-            is_placeholder = not get_name_error(name, input_names)
-            has_padding = name != match["escaped"]
-            if is_placeholder:
-                advice = f"Write {{{name}}} to insert the value."
-            elif has_padding:  # {{ name }} is probably for another tool; a third pair of braces preserves the two
-                advice = f"Write {{{match[0]}}} to keep both."
-            else:
-                continue  # probably an intended escape
-            message = f"“{match[0]}” is not a placeholder and will appear as literal text in single braces."
-            yield warning("double_braces", path, message, advice)
-            break
+            if advice := _get_double_brace_advice(text, match, input_names):
+                message = f"“{match[0]}” is not a placeholder and will appear as literal text in single braces."
+                yield warning("double_braces", path, message, advice)
+                break
+
+
+def _get_double_brace_advice(text: str, match: re.Match[str], input_names: set[str]) -> str:
+    """Return how to correct the `{{name}}` that `match` found in `text`, or "" if it looks intended."""
+    preceding_text = text[: match.start()]
+    if preceding_text.endswith(("{", "$", "%")):  # deliberate syntax, such as ${{ name }}
+        return ""
+    name = match["escaped"].strip()
+    is_placeholder_name = not get_name_error(name, input_names)
+    if is_placeholder_name:
+        return f"Write {{{name}}} to insert the value."
+    has_padding = name != match["escaped"]
+    if has_padding:  # {{ name }} is probably for another tool, and must be written {{{ name }}} to reach it unchanged
+        return f"Write {{{match[0]}}} to keep both."
+    return ""

@@ -86,8 +86,9 @@ def blocks_next_apply(resource: Mapping[str, object]) -> bool:
     for entry in filter(_is_portal, entries):
         portal_fields |= get_fields(entry)
     uses_server_side_apply = any(_is_applier(entry) for entry in entries)
-    owns_only_annotations = all(_is_portal_annotation(field) for field in portal_fields)
-    return uses_server_side_apply and not owns_only_annotations
+    # The portal's own annotations are in nobody's manifest, so they cannot conflict.
+    owns_manifest_fields = any(not _is_portal_annotation(field) for field in portal_fields)
+    return uses_server_side_apply and owns_manifest_fields
 
 
 def list_entries(resource: Any) -> list[dict[str, Any]]:
@@ -141,20 +142,33 @@ def _build_transfer(before: Mapping[str, object], after: Mapping[str, object]) -
     if not released:
         return []
 
-    # Prefer the field managers that use server-side apply.
-    appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_applier(entry)}
+    return [
+        _test_entry(entries, portal_index),  # fail if the entry has changed concurrently
+        *_build_grants(entries, list_entries(before), released),
+        _set_fields(portal_index, retained),  # the server drops an entry without fields
+    ]
+
+
+def _build_grants(
+    entries: Sequence[Mapping[str, object]], old_entries: Sequence[Mapping[str, object]], released: set[FieldPath]
+) -> list[PatchOperation]:
+    """Return the operations that give the `released` fields to the tools that apply the object's manifest.
+
+    `old_entries` and `entries` are the object's `managedFields` before and after the portal's change.
+    """
+    appliers = {str(entry["manager"]): entry for entry in old_entries if _is_applier(entry)}  # server-side apply
     if not appliers:
-        # Fall back to client-side `kubectl apply`, so that the team can later switch to server-side apply. The switch
-        # conflicts on fields that differ from last-applied-configuration. A rollback updates that annotation only for
-        # the pod template, so hand over only the template and the annotation itself.
-        appliers = {entry["manager"]: entry for entry in list_entries(before) if _is_client_side_applier(entry)}
+        # Fall back to client-side `kubectl apply`, so that the team can later switch to server-side apply.
+        appliers = {str(entry["manager"]): entry for entry in old_entries if _is_client_side_applier(entry)}
+        # That switch conflicts on fields that differ from last-applied-configuration, in which a rollback updates only
+        # the pod template. So hand over only the template and that annotation.
         released = {field for field in released if field == LAST_APPLIED_FIELD or _is_template_field(field)}
 
-    operations = [_test_entry(entries, portal_index)]  # fail if the entry has changed concurrently
+    operations = []
     for manager, fields in _assign_fields(released, appliers).items():
         if fields:
             operations += _build_grant(entries, appliers[manager], fields)
-    return [*operations, _set_fields(portal_index, retained)]  # the server drops an entry without fields
+    return operations
 
 
 def _assign_fields(released: set[FieldPath], appliers: Mapping[str, Mapping[str, object]]) -> dict[str, set[FieldPath]]:

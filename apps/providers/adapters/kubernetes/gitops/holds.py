@@ -120,8 +120,8 @@ class HoldTarget(ABC):
 
     @property
     def holds(self) -> dict[str, dict[str, Any]]:
-        """The workloads (holders) that keep the controller suspended, with their details, from its annotations."""
-        if not self.saved_setting:  # the portal stores this annotation whenever it suspends a controller
+        """The claims (holds) that keep this GitOps controller suspended, by workload, read from its annotations."""
+        if not self.saved_setting:  # the portal has not suspended it, or it would have saved the sync setting
             return {}
         annotation = self.annotations.get(HOLDS_ANNOTATION + self.annotation_suffix, "")
         stored = parse_json_object(annotation)
@@ -154,7 +154,7 @@ class HoldTarget(ABC):
 
     @property
     def needs_hold(self) -> bool:
-        """Whether the controller has yet to be suspended, or to record that this connection's workloads need that."""
+        """Whether the controller is still syncing, or is suspended only on behalf of other workloads."""
         if self.is_active:
             return True
         return self.is_suspended_by_portal and any(holder not in self.holds for holder in self.holders)
@@ -200,18 +200,20 @@ class HoldTarget(ABC):
         return replace(self, body=client.get_json(access, self.path))
 
     def acquire(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
-        """Suspend the controller, stop any running sync, and record a hold for each of this connection's workloads.
+        """Suspend the GitOps controller and stop any running sync. Return None if there is nothing to do.
 
-        It stays suspended until all holds are released. Returns None if there is nothing to do.
+        Each of this connection's workloads (holders) records a hold, and the controller resumes once all are released.
         """
-        termination = self.build_sync_termination()
-        if not self.needs_hold:
+        termination = self.build_sync_termination()  # a patch, which is empty if no sync is running
+        if not self.needs_hold:  # already suspended, so only a running sync is left to stop
             if not termination:
                 return None
             return self.write(access, attempt, termination, "suspend", f"Asked {self.title} to stop its sync.")
 
-        # If it is already suspended, keep the sync setting that was saved then, which resuming restores.
-        suspension = self.build_suspension() if self.is_active else Suspension(patch={}, setting=self.saved_setting)
+        if self.is_active:
+            suspension = self.build_suspension()
+        else:  # suspended for another workload, so keep the original sync setting that was saved then
+            suspension = Suspension(patch={}, setting=self.saved_setting)
         holds = self._get_retained_holds()
         revision = self.read_deployed_revision(access)  # to detect later whether Git still has the faulty revision
         for holder in self.holders:
