@@ -88,8 +88,9 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
     is_paging = provider.roles == (PAGING_ROLE,)
     get_thread = _get_external_incident_reference if is_paging else _get_first_message_reference
     content = _build_content(notification, get_thread)
-    needs_linked_incident = is_paging and bool(content.phase)  # only follow-ups to a page have a phase
-    if needs_linked_incident and not content.thread:
+    # A follow-up reports the incident's phase, and needs an existing incident at the pager (`thread`) to attach to.
+    is_pager_follow_up = is_paging and bool(content.phase)
+    if is_pager_follow_up and not content.thread:
         message = NO_EXTERNAL_INCIDENT_MESSAGE.format(name=connection.name)
         return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message))
 
@@ -126,7 +127,7 @@ def _get_phone_method(provider: Provider, notification: Notification) -> SendMet
 
     config = credentials.load_config(notification.required_connection)
     webhook_url = webhooks.get_webhook_url(notification.required_connection)
-    callback_url = webhook_url if webhook_url.startswith("https://") else ""
+    callback_url = webhook_url if webhook_url.startswith("https://") else ""  # for optional delivery reports
     content = MessageContent(notification.text, notification.subject, recipients=tuple(notification.recipients))
     call = build_phone_call(notification.delivery_channel, content, callback_url)
     return SendMethod(lambda attempt: provider.apply(config, call, attempt))
@@ -135,7 +136,7 @@ def _get_phone_method(provider: Provider, notification: Notification) -> SendMet
 def _get_builtin_method(notification: Notification) -> SendMethod:
     """Return the method for a notification without a connection: portal email or Web Push.
 
-    Mailboxes and devices deduplicate retries by message id.
+    A retry simply sends it again, because mailboxes and devices deduplicate by message ID.
     """
     if notification.approval_request is not None and notification.approval_request.state != ApprovalState.OPEN:
         return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
@@ -152,7 +153,10 @@ def _build_rejecting_method(reason: str) -> SendMethod:
 
 
 def _build_content(notification: Notification, get_thread: Callable[[Notification, Incident], str]) -> MessageContent:
-    """Build the message content. `get_thread` returns the external reference that an update is attached to."""
+    """Build the content of a correction, a plain message or a status update.
+
+    `get_thread` returns the provider's ID for the incident, to which a correction or an update is attached.
+    """
     if notification.reason.startswith(CORRECTION_PREFIX) and notification.incident:
         # A correction is sent as an internal, unresolved message, which becomes a note on the pager's incident.
         thread = get_thread(notification, notification.incident)
@@ -167,13 +171,22 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
             unsubscribe_urls=tuple(notification.unsubscribe_urls),
         )
     update = Update.objects.select_related("incident").get(pk=notification.update_id)
+    return _build_update_content(notification, update, get_thread)
+
+
+def _build_update_content(
+    notification: Notification, update: Update, get_thread: Callable[[Notification, Incident], str]
+) -> MessageContent:
+    """Build the content of a status update. `get_thread` returns the provider's ID for an incident."""
     incident = update.incident
+    # The notification may be for a duplicate that was merged into this incident, and that has its own thread.
+    thread = get_thread(notification, notification.incident or incident)
     return MessageContent(
         text=notification.text,
         subject=notification.subject,
         title=incident.title,
         phase=update.phase,
-        thread=get_thread(notification, notification.incident or incident),  # the target may be a merged duplicate
+        thread=thread,
         recipients=tuple(notification.recipients),
         unsubscribe_urls=tuple(notification.unsubscribe_urls),
         audience=notification.route.audience if notification.route else update.audience,
@@ -189,9 +202,10 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
 
 
 def _get_first_message_reference(notification: Notification, incident: Incident) -> str:
-    """Return the external reference to follow up: a given status page entry, else the incident's first message."""
+    """Return the provider's ID for the incident's first message, to which later updates are attached, or ""."""
+    # A notification that is not for a recipient group (`route`) can name a status page entry in `channel`.
     if notification.channel and notification.route_id is None:
-        return notification.channel  # without a route, `channel` holds the reference of a status page entry
+        return notification.channel
     update_notifications = Notification.objects.filter(
         connection=notification.connection, incident=incident, update__isnull=False
     )
@@ -207,7 +221,7 @@ def _get_external_incident_reference(notification: Notification, incident: Incid
 
 def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notification: Notification) -> SendMethod:
     """Return the method for a chat: an ephemeral message to one user, or a post about the incident."""
-    if notification.recipients:
+    if notification.recipients:  # in chat, only an ephemeral message has a recipient
         viewer = notification.recipients[0]
         ephemeral = replace(build_reply(notification.text), channel=notification.channel)
         return SendMethod(send=partial(chat_provider.post_ephemeral, config, viewer, ephemeral))
@@ -281,7 +295,7 @@ def _build_chat_message(notification: Notification) -> Message:
     is_thread_root = live_kind == LiveMessageKind.INCIDENT and not is_status_update
     is_top_level = is_thread_root or not notification.incident_id or incident_channels.is_in_channel(notification)
     thread = "" if is_top_level else _get_thread_reference(notification)
-    # `broadcast` also shows a thread reply in the channel.
+    # A broadcast reply also appears in the channel. Status updates stay in the thread.
     return replace(message, channel=notification.channel, thread=thread, broadcast=not is_status_update)
 
 

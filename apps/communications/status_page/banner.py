@@ -34,8 +34,10 @@ class BannerIncident(ResponseSchema):
 
     @classmethod
     def from_entry(cls, entry: PublicIncident, page_url: str) -> Self:
-        # The timeline (`entries`) is newest first. Until an update is posted it has only boilerplate, which is omitted.
-        latest_update = entry.entries[0] if entry.updates else None
+        latest_update = None
+        if entry.updates:  # before the first update, the timeline has only boilerplate
+            timeline = entry.entries  # newest first
+            latest_update = timeline[0]
         components = [
             BannerComponent(name=name, impact=affected.effective_impact, recovered_at=affected.recovered_at)
             for affected, name in entry.names_by_environment.items()

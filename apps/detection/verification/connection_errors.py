@@ -16,15 +16,19 @@ EXPLAINED_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 
 
 def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list[VerificationSample]]:
-    """Map each unverified deployment's ID to the last error sample of each monitoring connection. At most one query."""
+    """Return each monitoring connection's last error, for deployments whose verification failed or was inconclusive.
+
+    The result is keyed by deployment ID. At most one query.
+    """
     deployment_ids = [deployment.pk for deployment in deployments if deployment.verification_state in EXPLAINED_STATES]
-    # Select each deployment's latest observation whose result matches its current verification state.
+    # An observation is one verification attempt. Use the latest one that ended in the deployment's current state.
     observations = (
         ReleaseObservation.objects.filter(live_period__deployment__in=deployment_ids)
         .filter(state=F("live_period__deployment__verification_state"))
         .order_by("live_period__deployment_id", "-created_at")
         .distinct("live_period__deployment_id")
     )
+    # Take one sample per connection (`source`), among those that have an error message (`detail`).
     samples = (
         VerificationSample.objects.filter(observation__in=observations.values("pk"), is_baseline=False)
         .exclude(source=PUBLIC_URL_SOURCE)

@@ -91,7 +91,7 @@ class BlankConverter:
         """
         inputs = dict(self.inputs)  # a copy, in case the conversion is abandoned
         closed_tags = set(re.findall(r"</([\w-]{1,40})>", markdown))
-        is_gitops = bool(GITOPS_RE.search(markdown))  # if so, its commits are not in the service's repository
+        is_gitops = bool(GITOPS_RE.search(markdown))
 
         def convert(blank: re.Match[str]) -> str:
             if not blank["label"]:  # a link or code that the pattern matches only to skip it
@@ -104,7 +104,8 @@ class BlankConverter:
 
         escaped = escape_braces(markdown)
         template = INSTRUCTION_BLANK_RE.sub(convert, escaped)
-        if len(escaped) <= MAX_TEXT_LENGTH < len(template):  # only the placeholders make it too long
+        placeholders_exceed_limit = len(escaped) <= MAX_TEXT_LENGTH < len(template)
+        if placeholders_exceed_limit:
             return escaped
         self.inputs.update(inputs)
         return template
@@ -127,10 +128,15 @@ class BlankConverter:
         if looks_like_tag and starts_line and precedes_word:
             return blank.group()
 
+        return self._declare_message_input(label, text_before, text_after)
+
+    def _declare_message_input(self, label: str, text_before: str, text_after: str) -> str:
+        """Add a playbook input for a fill-in blank, and return the placeholder that refers to it."""
         title = _derive_input_title(label, text_before, text_after)
         name = _derive_input_name(title)
         spec: dict[str, object] = {"title": _capitalise_first(title)}
-        is_bare_variable = VARIABLE_LABEL_RE.fullmatch(label)  # such as the number in “Downtime: [X] minutes”
+        # In “Downtime: [X] minutes”, the title mentions time but the value is a number.
+        is_bare_variable = VARIABLE_LABEL_RE.fullmatch(label)
         if TIME_LABEL_RE.search(title) and not is_bare_variable:
             spec["kind"] = "time"
         self.inputs.setdefault(name, spec)
@@ -154,14 +160,22 @@ def _convert_instruction_blank(blank: re.Match[str], inputs: dict[str, dict[str,
     is_secret_or_generic = LITERAL_LABEL_RE.fullmatch(label)
     if is_secret_or_generic or not INPUT_NAME_RE.fullmatch(name):
         return blank.group()
-    # Only inputs created by this function have a default. The others belong to messages or actions and are not reused.
+    is_declared = _declare_instruction_input(inputs, name, title, default=blank.group())
+    return f"{{inputs.{name}}}" if is_declared else blank.group()
+
+
+def _declare_instruction_input(inputs: dict[str, dict[str, object]], name: str, title: str, default: str) -> bool:
+    """Add or reuse an input for a manual step's instructions. Return False if the name or the limit prevents it."""
+    # Instruction inputs are the only ones with a default.
     instruction_inputs = [input_name for input_name, spec in inputs.items() if "default" in spec]
-    if name not in instruction_inputs:
-        is_name_taken = name in inputs
-        if is_name_taken or len(instruction_inputs) >= MAX_INSTRUCTION_INPUTS:
-            return blank.group()
-        inputs[name] = {"title": _capitalise_first(title), "default": blank.group()}
-    return f"{{inputs.{name}}}"
+    if name in instruction_inputs:
+        return True
+    if name in inputs:  # a message or an action uses this name
+        return False
+    if len(instruction_inputs) >= MAX_INSTRUCTION_INPUTS:
+        return False
+    inputs[name] = {"title": _capitalise_first(title), "default": default}
+    return True
 
 
 def _capitalise_first(text: str) -> str:
@@ -182,23 +196,46 @@ def _get_text_after(blank: re.Match[str]) -> str:
     return blank.string[blank.end() : blank.end() + 40]
 
 
-def _derive_input_title(label: str, before: str, after: str) -> str:
-    """Return a title for a fill-in blank: its label or, if that is vague, words from the text before or after it."""
-    is_variable = VARIABLE_LABEL_RE.fullmatch(label)  # such as [X] or [XX%]
-    is_vague = is_variable or GENERIC_LABEL_RE.fullmatch(label)
-    field_label = PRECEDING_LABEL_RE.search(before)  # such as “Start time:”
-    if is_vague and field_label:
-        return field_label[1]
-    if not is_variable:
-        return label.replace("_", " ").replace("-", " ")
+def _derive_variable_title(label: str, before: str, after: str) -> str:
+    """Title a blank such as [X] from the text around it: “Number of users”, or “Percentage after “errors rose to””."""
     if unit := re.match(r" (seconds|minutes|hours|days|users|customers|requests)\b", after):
         return f"Number of {unit[1]}"
 
     is_percentage = "%" in label or after.startswith("%")
     noun = "Percentage" if is_percentage else "Text"
-    last_clause = re.split(r"[\n.,;\]>}]", before)[-1]
-    last_words = " ".join(re.findall(r"\w+", last_clause)[-3:])
+    clauses = re.split(r"[\n.,;\]>}]", before)  # split at punctuation and at the end of earlier blanks
+    words = re.findall(r"\w+", clauses[-1])
+    last_words = " ".join(words[-3:])
     return f"{noun} after “{last_words}”" if last_words else noun
+
+
+def _derive_input_title(label: str, before: str, after: str) -> str:
+    """Return a title for a fill-in blank: its label or, if that is vague, words from the text before or after it."""
+    is_variable = VARIABLE_LABEL_RE.fullmatch(label)  # such as [X] or [XX%]
+    is_vague = is_variable or GENERIC_LABEL_RE.fullmatch(label)
+    caption = PRECEDING_LABEL_RE.search(before)  # such as “Start time:”
+    if is_vague and caption:
+        return caption[1]
+    if is_variable:
+        return _derive_variable_title(label, before, after)
+    return label.replace("_", " ").replace("-", " ")
+
+
+def _find_commit_placeholder(text_before: str, text_after: str, *, is_good: bool, is_bad: bool) -> str:
+    """Return whether a `<commit>` blank is the good commit ("target.commit") or the bad one ("release.commit").
+
+    `is_good` and `is_bad` say what the blank's own label suggests. Return "" if unsure.
+    """
+    git_command = GIT_COMMAND_RE.search(text_before)
+    subcommand = git_command[1] if git_command else ""
+    if subcommand == "revert":
+        return _find_revert_placeholder(text_after, is_good=is_good)
+    if is_bad:
+        return "release.commit"
+    # A rollback checks out the good commit, but `<commit>~1` checks out a different commit from the one named.
+    selects_ancestor = text_after.startswith(("^", "~"))
+    is_checked_out = subcommand in ("checkout", "reset") and not selects_ancestor
+    return "target.commit" if is_good or is_checked_out else ""
 
 
 def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
@@ -227,18 +264,9 @@ def _find_release_placeholder(label: str, blank: re.Match[str]) -> str:
         has_suffix = re.match(r"[-.\w]", text_after)  # as in `<deployment>.vercel.app`
         return "" if is_bad or is_partial_traffic or has_suffix else "target.reference"
 
-    if not any(word in COMMIT_WORDS for word in words):
-        return ""
-    git_command = GIT_COMMAND_RE.search(text_before)
-    subcommand = git_command[1] if git_command else ""
-    if subcommand == "revert":
-        return _find_revert_placeholder(text_after, is_good=is_good)
-    if is_bad:
-        return "release.commit"
-    # A rollback checks out the good commit, but `<commit>~1` checks out a different commit from the one named.
-    selects_ancestor = text_after.startswith(("^", "~"))
-    is_checked_out = subcommand in ("checkout", "reset") and not selects_ancestor
-    return "target.commit" if is_good or is_checked_out else ""
+    if any(word in COMMIT_WORDS for word in words):
+        return _find_commit_placeholder(text_before, text_after, is_good=is_good, is_bad=is_bad)
+    return ""
 
 
 def _find_revert_placeholder(after: str, *, is_good: bool) -> str:
@@ -272,13 +300,15 @@ def parse_message(block: Block) -> ParsedMessage:
     name, body = match.groups(default="") if match else ("", "")
     if not body or len(body) > MAX_TEXT_LENGTH:
         return ParsedMessage(name="", fields={}, inputs={}, cadence_minutes=0)
-    blanks = BlankConverter()
-    fields = {"text": blanks.to_template(SUBJECT_RE.sub("", body))}
+
+    converter = BlankConverter()
+    body_without_subject = SUBJECT_RE.sub("", body)
+    fields = {"text": converter.to_template(body_without_subject)}
     interval = UPDATE_INTERVAL_RE.search(body)
     cadence_minutes = int(interval["minutes"]) if interval else 0
     if cadence_minutes:
         # In “next update in 15 minutes”, replace the number and keep the words before (\1) and after (\3) it.
         fields["text"] = UPDATE_INTERVAL_RE.sub(r"\1{playbook.update_cadence_minutes}\3", fields["text"])
     if subject := SUBJECT_RE.match(body):
-        fields["subject"] = blanks.to_template(subject[1])
-    return ParsedMessage(strip_markdown(name).rstrip(":"), fields, blanks.inputs, cadence_minutes)
+        fields["subject"] = converter.to_template(subject[1])
+    return ParsedMessage(strip_markdown(name).rstrip(":"), fields, converter.inputs, cadence_minutes)

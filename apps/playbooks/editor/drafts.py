@@ -111,11 +111,12 @@ def save(playbook: Playbook, *, by: Person, content: str, version: DraftVersion)
     `lifecycle` propagate.
     """
     draft = library.find_latest_draft(playbook)
-    if draft is None and version.edits is None:
+    form_had_draft = version.edits is not None  # only drafts have an edit count
+    if draft is None and not form_had_draft:
         return _create_first_draft(playbook, by=by, content=content, number=version.number)
     if draft is None or draft.number != version.number:
         raise _build_draft_conflict(playbook, draft, content)
-    # `edits` is None if the form was loaded before this draft existed. -1 matches no edit count, forcing a conflict.
+    # If someone created the draft after the form was loaded, pass an impossible count so that `revise` conflicts.
     expected_edits = -1 if version.edits is None else version.edits
     return lifecycle.revise(draft, by=by, content=content, edits=expected_edits)
 

@@ -111,6 +111,20 @@ def _split_playbook(content: str) -> SplitPlaybook:
     return split
 
 
+def _split_at_steps(lines: list[str], step_starts: list[int], steps_end: int) -> SplitPlaybook:
+    """Cut the lines at each step's start index. The blank lines after a step become the gap before the next one."""
+    steps = []
+    gaps: list[list[str]] = [[]]  # the first step has no gap before it
+    for start, end in pairwise([*step_starts, steps_end]):
+        content_end = end
+        while content_end > start and not lines[content_end - 1].strip():
+            content_end -= 1
+        steps.append(lines[start:content_end])
+        gaps.append(lines[content_end:end])
+    final_gap = gaps.pop()
+    return SplitPlaybook(before=lines[: step_starts[0]], steps=steps, gaps=gaps, after=final_gap + lines[steps_end:])
+
+
 def _split_block_steps(content: str) -> SplitPlaybook | None:
     """Split the YAML into the lines of each step and the lines around them.
 
@@ -132,20 +146,7 @@ def _split_block_steps(content: str) -> SplitPlaybook | None:
             return None
         dash_indexes.append(dash_index)
     starts = [_find_comment_start(lines, index, steps_range.start) for index in dash_indexes]
-
-    # The blank lines after a step become the gap before the next one.
-    steps = []
-    gaps = []
-    blank_lines: list[str] = []
-    for start, end in pairwise([*starts, steps_range.end]):
-        content_end = end
-        while content_end > start and not lines[content_end - 1].strip():
-            content_end -= 1
-        steps.append(lines[start:content_end])
-        gaps.append(blank_lines)
-        blank_lines = lines[content_end:end]
-    trailing_lines = blank_lines + lines[steps_range.end :]
-    return SplitPlaybook(before=lines[: starts[0]], steps=steps, gaps=gaps, after=trailing_lines)
+    return _split_at_steps(lines, starts, steps_range.end)
 
 
 def _find_dash_line(lines: list[str], index: int, lower_bound: int) -> int | None:

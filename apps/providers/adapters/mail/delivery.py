@@ -71,8 +71,9 @@ class DeliveryReport:
         # unexplained rejections, blame the sender rather than those recipients.
         if len(self.unclassified_streak) >= MIN_REJECTIONS_FOR_SENDER_BLOCK:
             for recipient in self.unclassified_streak:
-                self.sender_rejection = self.rejected.pop(recipient)
-                self.deferred[recipient] = str(self.sender_rejection)
+                reply = self.rejected.pop(recipient)
+                self.deferred[recipient] = str(reply)
+                self.sender_rejection = reply  # the last reply is reported as the cause
 
         # Defer those who were never attempted. `unconfirmed` is the one recipient, if any, whose reply was lost.
         reported = {*self.accepted, *self.rejected, *self.deferred, self.unconfirmed}
