@@ -31,17 +31,14 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
     situation = build_situation(incident, person)
     visible_checklists = incident.checklists.filter(scope.build_run_filter(incident, "rollback_id"))
     checklists = list(visible_checklists.prefetch_related("items__completions__person"))
+    # Follow-ups that are checklist items are shown and counted with their checklist.
     follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]
     open_item_count = sum(item.state == "open" for checklist in checklists for item in checklist.items.all())
-    # Group the runs of each coordinated rollback, oldest first. A standalone run forms its own group.
-    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
-    for run in runs:
-        runs_by_rollback[run.group_or_self].insert(0, run)
     return {
         "situation": situation,
         "strip": build_header(incident, "incident", recovered_at=situation.recovered_at),
         "incident": incident,
-        "rollbacks": list(runs_by_rollback.items()),
+        "rollbacks": list(_group_runs(runs).items()),
         "checklists": checklists,
         "follow_ups": follow_ups,
         "open_follow_up_count": len(follow_ups) + open_item_count,
@@ -50,6 +47,14 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
         "oldest_first": oldest_first,
         "now": timezone.now(),
     }
+
+
+def _group_runs(newest_first: list[Rollback]) -> dict[RollbackGroup | Rollback, list[Rollback]]:
+    """Group the runs of each coordinated rollback, oldest run first. A standalone run forms its own group."""
+    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
+    for run in newest_first:
+        runs_by_rollback[run.group_or_self].insert(0, run)
+    return runs_by_rollback
 
 
 def _list_runs(incident: Incident) -> list[Rollback]:

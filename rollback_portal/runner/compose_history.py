@@ -65,7 +65,7 @@ class History:
         self._saved_text = read_file(self.path)
         try:
             values = json.loads(self._saved_text or '{"releases": [], "aliases": {}}')
-            # Maps the set of images that a rollback left running to its target release, where the two differ.
+            # A rollback may leave images running that differ from its target's. This maps them to the target release.
             self.aliases: dict[str, str] = values["aliases"]
             self.releases = {entry["reference"]: _parse_release(entry) for entry in values["releases"]}
         except (ValueError, KeyError, TypeError):
@@ -117,12 +117,14 @@ class History:
         if not was_blocked:
             # A poll in the middle of this deployment may have recorded a mix of old and new images as a release.
             self._drop_intermediate_release(images, created_at)
+        if reference in self.releases:
+            return self.releases[reference]
+
         version = main_image.version or reference
         if any(release.version == version for release in self.releases.values()):
             unique_suffix = reference[-6:]
             version = f"{version}+{unique_suffix}"
-        if reference not in self.releases:
-            self.releases[reference] = Release(reference, version, created_at, images, has_served)
+        self.releases[reference] = Release(reference, version, created_at, images, has_served)
         return self.releases[reference]
 
     def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
@@ -154,7 +156,7 @@ class History:
         self.releases[release.reference] = replace(release, never_healthy=not release.has_served)
 
     def add_older_local_images(self, current: Release, local_images: Mapping[str, str]) -> None:
-        """Add releases for the application's older local tags, if it is clear which images belong together.
+        """Backfill the history from older images on the server, such as web:1.1 and worker:1.1 while 1.2 is running.
 
         `local_images` maps the names of the server's images to their IDs.
         """
@@ -162,7 +164,7 @@ class History:
         main_name = ImageName.parse(main_image.name)
         # Services that share the main image or its version tag are released together.
         repository_by_service = {}
-        other_repositories = set()
+        other_repositories = set()  # of services that are versioned independently
         for service, image in current.images.items():
             name = ImageName.parse(image.name)
             shares_version = name.tag == main_name.tag and name.has_version_tag
@@ -201,15 +203,15 @@ class History:
         target_name = self.path.parent.name  # each of the runner's targets has its own state directory
         target_slug = re.sub(r"[^a-z0-9]+", "-", target_name.lower()).strip("-")
         repository = f"{KEEP_REGISTRY}/{target_slug}"  # a made-up registry, used only for these tags
+        protected_releases = [current, *self.list_releases()[:count]] if count else []
         image_ids_by_tag = {}
-        if count:
-            latest_releases = self.list_releases()[:count]
-            for release in (current, *latest_releases):
-                for image_id in release.image_ids.values():
-                    tag = f"{repository}:{shorten_id(image_id)}"
-                    image_ids_by_tag[tag] = image_id
+        for release in protected_releases:
+            for image_id in release.image_ids.values():
+                image_ids_by_tag[f"{repository}:{shorten_id(image_id)}"] = image_id
+        self._sync_tags(repository, image_ids_by_tag, local_images)
 
-        # The keys of `local_images` include both names and IDs.
+    def _sync_tags(self, repository: str, image_ids_by_tag: Mapping[str, str], local_images: Mapping[str, str]) -> None:
+        """Create the missing tags and remove the repository's other tags. `local_images` is keyed by name and by ID."""
         for tag, image_id in image_ids_by_tag.items():
             if image_id in local_images and tag not in local_images:
                 self._try_docker("tag", image_id, tag)

@@ -87,7 +87,7 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     judgement = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
-    suspects = rank_suspects(incident)
+    suspects = rank_suspects(incident)  # the deployments that may have caused the incident
     suspect = suspects[0].deployment if suspects else None
     target = find_rollback_target(incident)
 
@@ -96,13 +96,8 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     offers = _build_rollback_offers(incident, target.deployment, playbooks) if target else []
     offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
 
-    # List the suggested playbooks that cannot run, because the environment lacks a connection that they need.
-    unusable = []
-    for definition in definitions:
-        missing_roles = sorted(definition.required_roles - connected_roles)
-        if missing_roles and definition.slug in judgement.playbooks:
-            missing_labels = ", ".join(ROLES[role] for role in missing_roles)
-            unusable.append((definition.name, missing_labels))
+    suggested = [definition for definition in definitions if definition.slug in judgement.playbooks]
+    unusable = _list_unusable_playbooks(suggested, connected_roles)
     return IncidentAdvice(
         incident=incident,
         answers=answers,
@@ -117,15 +112,29 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     )
 
 
+def _list_unusable_playbooks(definitions: Iterable[Definition], connected_roles: Set[str]) -> list[tuple[str, str]]:
+    """Return the name of each playbook that cannot run, with the labels of the connections that it lacks."""
+    unusable = []
+    for definition in definitions:
+        if missing_roles := sorted(definition.required_roles - connected_roles):
+            missing_labels = ", ".join(ROLES[role] for role in missing_roles)
+            unusable.append((definition.name, missing_labels))
+    return unusable
+
+
 def _select_playbooks(
     incident: Incident, published: Iterable[PublishedPlaybook], connected_roles: Set[str]
 ) -> list[PublishedPlaybook]:
     """Return the runnable playbooks written for the incident's service, or all runnable ones if there are none."""
-    applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
-    runnable = [playbook for playbook in applicable if playbook.definition.required_roles.issubset(connected_roles)]
+    runnable = [
+        playbook
+        for playbook in published
+        if can_run_in(playbook.definition, incident.environment.kind)
+        and playbook.definition.required_roles.issubset(connected_roles)
+    ]
     service_slugs = incident.service.known_slugs
-    matching = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
-    return matching or runnable
+    for_service = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
+    return for_service or runnable
 
 
 def _add_measured_error_rate(answers: Symptoms, incident: Incident, matrix: tuple[MatrixRow, ...]) -> Symptoms:
@@ -153,17 +162,18 @@ def get_default_answers(incident: Incident) -> Symptoms:
         symptom = Symptom.OUTAGE
     else:
         symptom = Symptom.ERRORS
-    if incident.affected_users_percent is None:
-        return Symptoms(symptom, error_percent)  # the error rate approximates the share of affected users
-    return Symptoms(symptom, incident.affected_users_percent)
+    affected_percent: float | None = incident.affected_users_percent
+    if affected_percent is None:
+        affected_percent = error_percent  # the error rate approximates the share of affected users
+    return Symptoms(symptom, affected_percent)
 
 
 def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
     """Parse the triage answers stored in an audit event."""
-    symptom = Symptom(stored["wrong"]) if stored["wrong"] else None
+    symptom = Symptom(stored["wrong"]) if stored["wrong"] else None  # the answer to "what is wrong?"
     return Symptoms(
         wrong=symptom,
-        percent=stored["percent"],
+        percent=stored["percent"],  # of users affected
         fix_minutes=stored["fix"],
         workaround=stored["workaround"],
         error_percent=stored.get("error_rate"),
@@ -176,7 +186,7 @@ def _build_rollback_offers(
     """Build a recovery option for each rollback playbook, as it would run with its default inputs."""
     past_durations = get_past_durations(incident.environment_id)
     role_labels = get_role_names(incident.organisation_id)
-    source = incident.environment.rollback_source(target)
+    source = incident.environment.rollback_source(target)  # the release that the rollback replaces
     schema_verdict = assess_target(target, source)
     rollback_playbooks = [playbook for playbook in playbooks if playbook.definition.kind == PlaybookKind.ROLLBACK]
     reverted = get_reverted_changes(source, target)
@@ -217,8 +227,9 @@ def _build_rollback_offer(
     definition = filter_steps(definition, condition_values)  # drops steps whose `only_if` is false
     recovery = definition.recovery
     estimate = _estimate_duration(definition, past_durations)
-    data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
-    losses = _list_losses(definition, schema_verdict, reverted)
+    loss_category = recovery.data_loss if recovery else _infer_data_loss(definition)
+    specific_losses = _list_losses(definition, schema_verdict, reverted)
+    loss_summary = _summarise_losses(specific_losses) or DATA_LOSS_MESSAGES[loss_category]
     if policy_decision.needs_no_approval:
         approval_minutes = 0
     else:
@@ -230,13 +241,14 @@ def _build_rollback_offer(
         agree_minutes=approval_minutes,
         run_minutes=estimate.minutes,
         reach=recovery.reach if recovery else _infer_reach(definition),  # feature, application or data
-        data_loss=data_loss,
-        lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],  # the text for the `data_loss` category
+        data_loss=loss_category,
+        lost=loss_summary,
         who=describe_requirement(policy_decision.required_approvers, role_labels),  # who must approve
         impact=recovery.impact if recovery else definition.summary,
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
         estimate_source=estimate.source,
+        # Migrations matter only if the playbook replaces the live release.
         has_unknown_migrations=bool(schema_verdict.unknown_reason) and not definition.keeps_release,
     )
 

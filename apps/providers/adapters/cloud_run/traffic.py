@@ -45,43 +45,61 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
     body = client.get_json(access, client.get_service_path(access), "The service")
     traffic = body.get("traffic") or [{"type": LATEST, "percent": 100}]
     latest_ready = get_short_name(body.get("latestReadyRevision", ""))
-    # A traffic target either names a revision or follows the latest one. `_sum_shares` returns percentages by revision
-    # name, with the name "" if the latest revision is unknown.
+    # Percentages by revision name. The name is "" for traffic to the latest revision while that is unknown.
     serving = _sum_shares(body.get("trafficStatuses", ()), latest=latest_ready)
+    is_serving_known = "" not in serving
     names_in_use = {*serving, *_sum_shares(traffic, latest="")}
     names_in_use.discard("")
     revisions, is_complete = _list_revisions(access, names_in_use)
     service = Service(body["uid"], body["etag"], traffic, revisions)
 
-    condition = body.get("terminalCondition", {})
-    has_failed = condition.get("state") == FAILED and not body.get("reconciling")
-    # `observedGeneration` lags during a rollout, but also stays behind for good after a failed one.
-    is_behind = body.get("observedGeneration") != body["generation"] and not has_failed
-    is_rolling_out = bool(body.get("reconciling")) or is_behind
-
-    configured = _sum_shares(traffic, service.latest)
-    failures = {name: failure for name, revision in revisions.items() if (failure := get_failure(revision))}
-    # Any failed deployment marks the service as failed, so blame the configured revisions only if they do not serve.
-    if has_failed and configured != serving:
-        service_failures = dict.fromkeys(configured, describe_condition(condition))
-        failures = service_failures | failures  # a revision's own failure is more specific
-
-    active_targets = [target for target in traffic if target.get("percent")]
-    follows_latest = any(_follows_latest(target) for target in active_targets)
-    has_pinned_target = any(not _follows_latest(target) for target in active_targets)
-    is_split = len(configured) != 1 or (follows_latest and has_pinned_target)
-    is_serving_known = "" not in serving
+    follows_latest = any(_follows_latest(target) for target in traffic if target.get("percent"))
     return HostState(
         releases=tuple(map(build_release, revisions.values())),
         serving=serving if is_serving_known else {},
-        desired="" if is_split else next(iter(configured)),  # the one revision that should get all traffic
+        desired=_get_desired_revision(service),
         resource=service,
-        is_rolling_out=is_rolling_out,
-        failures=failures,
+        is_rolling_out=_is_rolling_out(body),
+        failures=_collect_failures(body, service, serving),
         problem=_find_problem(body, [revisions[name] for name in serving if name]),
         is_held=not follows_latest,  # traffic is pinned, so new revisions do not go live
         is_complete=is_complete,
     )
+
+
+def _has_rollout_failed(body: Mapping[str, Any]) -> bool:
+    condition = body.get("terminalCondition", {})
+    return condition.get("state") == FAILED and not body.get("reconciling")
+
+
+def _is_rolling_out(body: Mapping[str, Any]) -> bool:
+    # `observedGeneration` lags during a rollout, but also stays behind for good after a failed one.
+    is_behind = body.get("observedGeneration") != body["generation"] and not _has_rollout_failed(body)
+    return bool(body.get("reconciling")) or is_behind
+
+
+def _collect_failures(body: Mapping[str, Any], service: Service, serving: Mapping[str, float]) -> dict[str, str]:
+    """Return the failure message of each failed revision. `serving` is the actual traffic percentage by revision."""
+    failures = {}
+    configured = _sum_shares(service.traffic, service.latest)
+    # Any failed deployment marks the service as failed, so blame the configured revisions only if they do not serve.
+    if _has_rollout_failed(body) and configured != serving:
+        failures = dict.fromkeys(configured, describe_condition(body["terminalCondition"]))
+    for name, revision in service.revisions.items():
+        if failure := get_failure(revision):
+            failures[name] = failure  # more specific than the service's message
+    return failures
+
+
+def _get_desired_revision(service: Service) -> str:
+    """Return the revision that is configured to get all traffic, or "" if traffic is split."""
+    active_targets = [target for target in service.traffic if target.get("percent")]
+    follows_latest = any(_follows_latest(target) for target in active_targets)
+    has_pinned_target = any(not _follows_latest(target) for target in active_targets)
+    if follows_latest and has_pinned_target:  # a split, even if both lead to the same revision for now
+        return ""
+    revision_names = list(_sum_shares(service.traffic, service.latest))
+    return revision_names[0] if len(revision_names) == 1 else ""
 
 
 def build_traffic(service: Service, goal: Goal) -> list[dict[str, Any]]:

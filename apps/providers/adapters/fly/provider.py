@@ -101,7 +101,7 @@ class Fly(HostingProvider[App]):
         """Check that the image still exists, and state which machines change."""
         app = state.resource
         if not app.machines:
-            return ResolvedParameters(refusals=(state.problem,))
+            return ResolvedParameters(refusals=(state.problem,))  # there is nothing to update
         outdated = [machine for machine in app.machines if app.references[machine.id] != goal.reference]
         if not outdated:
             return ResolvedParameters()
@@ -119,19 +119,22 @@ class Fly(HostingProvider[App]):
         return f"https://fly.io/apps/{quote(access.settings.get('app', ''), safe='')}/machines"
 
     def _compare(self, state: HostState[App], call: ActionCall) -> Observation:
-        """Compare the app's state with the state that the call requests.
+        """Compare the app's state with the requested one, without mistaking our own partial update for drift.
 
-        A change in the observation's `identity` is treated as someone else's change (drift). So while the machines run
-        different releases, report those that they ran before the update began. A partial update can then be retried.
+        The engine detects drift (someone else's change) by comparing `identity` between observations. During a partial
+        update, `identity` therefore keeps naming the releases from before the update, which allows a retry.
         """
         observation = super()._compare(state, call)
-        target = state.find(call.parameters["deployment"]) if call.action in SWITCHES else None
-        if target is None or len(state.shares) < 2:  # `shares` has one entry per release that serves traffic
+        if call.action not in SWITCHES:  # neither a rollback nor a promotion
             return observation
-        origins = state.resource.list_origins(target.reference)
-        if len(origins) == 1:
-            return replace(observation, identity={"live": origins[0]})
-        return replace(observation, identity={"split": origins})
+        target = state.find(call.parameters["deployment"])
+        serves_one_release_at_most = len(state.shares) <= 1
+        if target is None or serves_one_release_at_most:
+            return observation
+        previous_releases = state.resource.list_origins(target.reference)
+        if len(previous_releases) == 1:
+            return replace(observation, identity={"live": previous_releases[0]})
+        return replace(observation, identity={"split": previous_releases})
 
 
 def _iter_machine_warnings(app: App, outdated: Sequence[Machine]) -> Iterator[str]:

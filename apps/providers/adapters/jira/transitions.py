@@ -67,7 +67,7 @@ def resolve_status(access: ConnectionConfig, issue: object, status_name: str) ->
     category = CATEGORY_BY_STATUS_NAME.get(name)
 
     matches = [status for status in statuses if str(dig(status, "name")).casefold() == name]
-    if not matches and category:  # a common English name also selects the statuses of its category
+    if not matches and category:  # a generic name such as "done" matches any status in that Jira category
         in_category = [status for status in statuses if dig(status, "statusCategory", "key") == category]
         matches = [status for status in in_category if not is_abandoned(status)]
 
@@ -118,8 +118,8 @@ def transition_issue(
         partial(get_json, access, endpoint, {"expand": "transitions.fields"}, f"The transitions for {key}")
     )
     available = dig(body, "transitions") or []
-    transitions = [candidate for candidate in available if dig(candidate, "to", "id") == dig(target_status, "id")]
-    if not transitions:
+    to_target = [candidate for candidate in available if dig(candidate, "to", "id") == dig(target_status, "id")]
+    if not to_target:
         reachable_names = [sanitise_text(dig(candidate, "to", "name")) for candidate in available]
         reachable = ", ".join(reachable_names) or "none"
         current_name = sanitise_text(dig(issue, "fields", "status", "name"))
@@ -128,20 +128,24 @@ def transition_issue(
             f"{message}. Available statuses: {reachable}. {key} was not changed.", needs_operator=True
         )
 
-    filled_transitions = [_fill_required_fields(candidate) for candidate in transitions]
     # Several transitions can lead to the status. Prefer the one with the fewest required fields left unfilled.
-    transition = min(filled_transitions, key=lambda candidate: len(candidate.missing_fields))
+    transition = min(map(_fill_required_fields, to_target), key=lambda candidate: len(candidate.missing_fields))
     if transition.missing_fields:
         missing = ", ".join(transition.missing_fields)
         message = f"Could not move {key} to “{status_name}”. Missing required fields: {missing}. Nothing was changed."
         return rejected_outcome(
             f"{message} Change the status in Jira, then mark this step as done.", needs_operator=True
         )
+    return _send_transition(access, attempt, key, transition, status_name)
 
+
+def _send_transition(
+    access: ConnectionConfig, attempt: AttemptContext, key: str, transition: FilledTransition, status_name: str
+) -> Outcome:
     payload: dict[str, object] = {"transition": {"id": transition.id}}
     if transition.fields:
         payload["fields"] = transition.fields
-    response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
+    response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/transitions"), body=payload)
     if response.status == 204:
         return build_success(access, response, f"Moved {key} to “{status_name}” in Jira.", key)
     if response.ok:  # only 204 confirms the transition, so the result is unknown
@@ -171,7 +175,7 @@ def _fill_required_fields(transition: object) -> FilledTransition:
 def _choose_resolution(resolutions: Sequence[object], status: object) -> object:
     """Return a Jira resolution that suits the status, or None.
 
-    An abandoned status (the work was not done) needs an abandoned resolution; any other needs one that is not.
+    "Abandoned" means closed without doing the work. The status and its resolution must agree on that.
     """
     if not is_abandoned(status):
         return next((resolution for resolution in resolutions if not is_abandoned(resolution)), None)

@@ -170,9 +170,9 @@ class Upstash(Provider):
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Observe the backup, or count the keys that the action would delete, for which the target is zero.
+        """Report whether the action has taken effect: the backup exists, or no keys are left to delete.
 
-        The count is left out of `identity` so that a changing count is not reported as drift.
+        A change in `identity` counts as outside interference, so the fluctuating key count goes in `readings` instead.
         """
         if call.action == FLUSH.name:
             size = int(run_read_command(access, "DBSIZE"))
@@ -206,10 +206,9 @@ class Upstash(Provider):
         return deletion.delete_by_prefix(access, attempt, call.parameters["prefix"])
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Report the current key count.
+        """Verify a backup or a key deletion. A deletion passes as soon as the keys can be counted.
 
-        `apply` rescans before it succeeds, so any keys present now were written afterwards. That still counts as
-        success, because a cache in use refills.
+        `apply` has already confirmed that the keys were gone, so any present now are from the cache refilling.
         """
         if call.action == BACKUP.name:
             return super().verify(access, call, attempt)
@@ -217,9 +216,10 @@ class Upstash(Provider):
         if observation.state is ObservedState.UNREADABLE:
             return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if observation.state is ObservedState.DESIRED:
-            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-        text = f"The keys were deleted. {observation.readings['keys']} new keys have been written since."
-        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
+            text = observation.summary
+        else:
+            text = f"The keys were deleted. {observation.readings['keys']} new keys have been written since."
+        return Verification(VerificationStatus.SATISFIED, text, readings=(("done", text),))
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
@@ -236,7 +236,9 @@ class Upstash(Provider):
         latest_backup = backups.find_latest(access) if backups.is_configured(access) else None
         if latest_backup is None:
             return DestructivePreview(loss_text, safety_copy)
-        return DestructivePreview(loss_text, safety_copy, latest_backup.created_at, datetime.now(UTC))
+        return DestructivePreview(
+            loss_text, safety_copy, lost_from=latest_backup.created_at, lost_until=datetime.now(UTC)
+        )
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the caveats of deleting keys."""

@@ -40,6 +40,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if pod_count and revision and argo_rollouts.is_idle(workload, revision.names):
         summary += " They receive no traffic, and Argo Rollouts will terminate them."
         state = ObservedState.DESIRED
+    # `identity` is compared between observations to detect drift, so it says only whether any pods are left.
     return Observation(
         state, summary, identity={"left": pod_count > 0}, readings={"pods": pod_count}, as_of=datetime.now(UTC)
     )
@@ -49,7 +50,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     """Delete the revision's pods gracefully. Rejected if it is the workload's current revision."""
     workload = fetch_workload(access)
     revision = find_revision(access, workload, call)
-    # A rollback can keep the revision and only pin another image digest. Then its pods with the old digest are stale.
+    # Kubernetes would recreate the current revision's pods, unless a rollback has pinned it to another image digest.
     if revision and _is_in_spec(workload, revision) and not _get_replaced_digest(workload, revision, call):
         message = (
             f"{workload.ref} is still set to revision {revision.reference}, so its pods would be recreated. "
@@ -126,14 +127,15 @@ def _is_in_spec(workload: Workload, revision: Revision) -> bool:
 
 
 def _get_replaced_digest(workload: Workload, revision: Revision, call: ActionCall) -> str:
-    """Return the image digest that a rollback replaced within the current revision, or "" if it replaced none.
+    """Return the call's image digest if the workload is still on `revision` but now pins another digest, or else "".
 
-    That is the call's digest, if the workload still uses `revision` but its template now names another digest.
+    That happens when a rollback changes only the image digest.
     """
-    digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
-    pinned_digest = images.get_pinned_digest(workload.template)
-    pins_other_digest = bool(pinned_digest) and pinned_digest != digest
-    return digest if pins_other_digest and _is_in_spec(workload, revision) else ""
+    old_digest = str(call.parameters.get(IMAGE_DIGEST.name) or "")
+    current_digest = images.get_pinned_digest(workload.template)
+    if not current_digest or current_digest == old_digest:
+        return ""
+    return old_digest if _is_in_spec(workload, revision) else ""
 
 
 def _list_revision_pods(
