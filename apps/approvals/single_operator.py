@@ -43,12 +43,13 @@ def may_work_alone(person: Person) -> PermissionResult:
 def enable(organisation: Organisation, *, by: Person) -> Rule:
     """Let the sole operator change production without a second person. They must still confirm any data loss.
 
-    Raises ApplicationError if another person takes part, or another approver was removed recently.
+    Raises ApplicationError if another user can propose or approve changes, or an approver was removed recently.
     """
     permission = may_work_alone(by)
     if not permission:
         raise ApplicationError(f"{permission.reason} Nothing was changed.", code="not_alone")
-    # No one else can approve, so this creates no request. It only raises if an approver was removed too recently.
+    # With no one else to ask, `request_second_approval` only acts as a guard: it raises if an approver was removed
+    # too recently.
     change = SensitiveChange(
         "rule.make", organisation, RULE_NAME, arguments={}, affected_permissions=frozenset({APPROVE})
     )

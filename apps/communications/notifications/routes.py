@@ -93,13 +93,13 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
 
 
 def _drop_repeated(routes: list[Route]) -> list[Route]:
-    """Drop each service's notification rule that repeats another service's, so its destination is notified once."""
-    first_service_ids: dict[Hashable, UUID] = {}
+    """Notify a destination once: if several services have notification rules for it, keep only the first service's."""
+    service_id_by_destination: dict[Hashable, UUID] = {}
     distinct_routes = []
     for route in routes:
-        if route.service_id:
+        if route.service_id:  # rules for all services are always kept
             destination = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
-            first_service_id = first_service_ids.setdefault(destination, route.service_id)
+            first_service_id = service_id_by_destination.setdefault(destination, route.service_id)
             if route.service_id != first_service_id:
                 continue
         distinct_routes.append(route)
@@ -120,9 +120,9 @@ def _should_send_now(route: Route, update: Update) -> bool:
 
 
 def send_to_newly_due_routes(incident: Incident) -> int:
-    """Send the latest external update to routes that have become due. Return the number queued.
+    """Send the latest external update to the notification rules (routes) that became due. Return the number queued.
 
-    A route becomes due when the cause is identified or its client is marked as affected.
+    A route becomes due when the cause is identified (assessed) or its client is marked as affected.
     """
     latest_update = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("-created_at").first()
     if latest_update is None:
@@ -131,6 +131,7 @@ def send_to_newly_due_routes(incident: Incident) -> int:
     due_routes = []
     for route in list_eligible_routes(incident, latest_update.audience):
         is_due_after_assessment = route.timing == RouteTiming.ASSESSED and is_assessed
+        # A client's route is eligible only once that client is marked as affected.
         is_due_for_client = route.timing == RouteTiming.AT_ONCE and route.client_id is not None
         if is_due_after_assessment or is_due_for_client:
             due_routes.append(route)
@@ -169,7 +170,7 @@ def _queue_for_route(route: Route, update: Update) -> int:
 
 
 def _queue_for_channel(update: Update) -> int:
-    """Queue an internal update for the chat channel that it names, unless a route already posts it there."""
+    """Queue an internal update for the chat channel that it names. Return the number of messages queued."""
     if not update.channel:
         return 0
     chat = find_connection("chat", update.incident, update.organisation_id)
@@ -178,7 +179,7 @@ def _queue_for_channel(update: Update) -> int:
     default_channel = str(chat.settings.get("channel") or "")
     is_default_channel = default_channel.lstrip("#") == update.channel.lstrip("#")
     if is_default_channel and Notification.objects.filter(update=update, connection=chat).exists():
-        return 0
+        return 0  # a notification rule already posts it in the connection's default channel
     mentions = resolve_mentions(chat, update.text)
     fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
     if not is_default_channel:
@@ -197,7 +198,7 @@ def _resolve_status_page_entries(update: Update) -> int:
             queued_count += enqueue(
                 connection,
                 update.text,
-                reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],
+                reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],  # the deduplication key
                 incident=update.incident,
                 update=update,
                 subject=update.incident.title,
@@ -229,9 +230,10 @@ def create_route(
     service: Service | None = None,
     client: Client | None = None,
 ) -> Route:
-    """Create a route for an audience's updates.
+    """Create a notification rule (route), which sends an audience's incident updates through a connection.
 
-    Raises ForbiddenError, InvalidInputError, or ApplicationError if the name is in use.
+    `only_visible` limits it to incidents that customers can see. Raises ForbiddenError, InvalidInputError, or
+    ApplicationError if the name is in use.
     """
     may(by, ADMINISTER).raise_if_denied()
     if audience not in Visibility.values:

@@ -82,10 +82,8 @@ def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequenc
     must be oldest first. Generated entries get deterministic IDs.
     """
     entries: list[PublicEntry] = []
-    if not updates:  # start the timeline with a generic entry
-        phase = IncidentState.INVESTIGATING
-        text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
-        entries.append(PublicEntry(incident.pk, phase, phase.label, text, incident.started_at))
+    if not updates:
+        entries.append(_build_default_opening(incident))
 
     updates_by_period = _group_updates_by_period(updates, periods)
     for index, period in enumerate(periods):
@@ -110,6 +108,13 @@ def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequenc
     return entries
 
 
+def _build_default_opening(incident: Incident) -> PublicEntry:
+    """Return a generic "investigating" entry for an incident without updates. It promises updates only while open."""
+    phase = IncidentState.INVESTIGATING
+    text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
+    return PublicEntry(incident.pk, phase, phase.label, text, incident.started_at)
+
+
 def _group_updates_by_period(updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[list[Update]]:
     """Return each period's updates: those posted before the next period starts. Both inputs are oldest first."""
     groups = []
@@ -126,7 +131,7 @@ def _announces_resolution(updates: Sequence[Update], resolved_at: datetime) -> b
     earlier = [update for update in updates if update.created_at < resolved_at]
     if earlier and earlier[-1].phase == IncidentState.RESOLVED:
         return True
-    later = updates[len(earlier) :]
+    later = updates[len(earlier) :]  # `updates` are oldest first
     return any(update.phase == IncidentState.RESOLVED for update in later)
 
 

@@ -97,6 +97,7 @@ class DocumentStep(rest_api.ResponseSchema):
 
     @classmethod
     def from_step(cls, step: DraftStep) -> Self:
+        """Serialize an imported step. Its `offers` are suggested automations, of which the author may accept one."""
         return cls(
             line=step.line,
             name=step.name,
@@ -167,6 +168,7 @@ class DocumentResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, document: Document, viewer: Person | None) -> Self:
+        # A document has no outline if it was already a complete playbook, or was imported by an older version.
         outline = document_import.get_outline(document)
         sections = outline.root.walk() if outline else []
         questions = document_import.list_questions(document, outline, viewer) if outline else []

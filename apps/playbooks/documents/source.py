@@ -42,13 +42,7 @@ def read_source(data: bytes) -> DocumentSource:
         raise UnreadableDocumentError(
             "The document exceeds the 256 KB limit. Split the document or remove embedded images."
         )
-    text = _normalise(decode_text(data))
-    if not text.strip():
-        raise UnreadableDocumentError("The document is empty.")
-    control_count = len(CONTROL_CHARACTER_RE.findall(text))
-    is_binary = "\x00" in text or control_count > len(text) / 100  # up to 1% may be stray control characters
-    if is_binary:
-        raise UnreadableDocumentError("Unsupported file type. Save the document as Markdown or plain text.")
+    _require_text(data)
     source = decode_source(data)
     line_count = len(source.lines)
     if source.lines[-1] == "":  # a final line break does not start another line
@@ -58,6 +52,17 @@ def read_source(data: bytes) -> DocumentSource:
             f"The document has {line_count} lines, which exceeds the limit of {MAX_LINES}. Split it into smaller files."
         )
     return source
+
+
+def _require_text(data: bytes) -> None:
+    """Raise UnreadableDocumentError if the document is empty or binary."""
+    text = _normalise(decode_text(data))
+    if not text.strip():
+        raise UnreadableDocumentError("The document is empty.")
+    control_count = len(CONTROL_CHARACTER_RE.findall(text))
+    is_binary = "\x00" in text or control_count > len(text) / 100  # up to 1% may be stray control characters
+    if is_binary:
+        raise UnreadableDocumentError("Unsupported file type. Save the document as Markdown or plain text.")
 
 
 def decode_source(data: bytes) -> DocumentSource:
@@ -99,11 +104,11 @@ def repair_mojibake(text: str) -> str:
 
 
 def _repair_encoding(text: str, encoding: str) -> str:
-    """Repair UTF-8 symbols and accented letters that were wrongly decoded with the single-byte `encoding`."""
-    characters = _decode_all_bytes(encoding)  # indexed by byte value
+    """Repair UTF-8 text that was wrongly decoded with the single-byte `encoding`, such as "â†’" for "→"."""
+    character_by_byte = _decode_all_bytes(encoding)
 
     def redecode(garbled: re.Match[str]) -> str:
-        original_bytes = bytes(characters.index(character) for character in garbled.group())
+        original_bytes = bytes(character_by_byte.index(character) for character in garbled.group())
         return original_bytes.decode("utf-8", "replace")
 
     def repair_symbol(garbled: re.Match[str]) -> str:
@@ -112,12 +117,15 @@ def _repair_encoding(text: str, encoding: str) -> str:
         return symbol if is_symbol else garbled.group()
 
     # A garbled character is a UTF-8 lead byte and its continuation bytes, each decoded as a character of its own.
-    continuation = f"[{characters[CONTINUATION_BYTES]}]"
-    symbol_pattern = "|".join(characters[lead] + continuation * count for lead, count in SYMBOL_LEAD_BYTES)
-    repaired = re.sub(symbol_pattern, repair_symbol, text)
+    continuation_pattern = f"[{character_by_byte[CONTINUATION_BYTES]}]"  # a slice of byte values
+    symbol_patterns = [
+        character_by_byte[lead_byte] + continuation_pattern * continuation_count
+        for lead_byte, continuation_count in SYMBOL_LEAD_BYTES
+    ]
+    repaired = re.sub("|".join(symbol_patterns), repair_symbol, text)
     if repaired == text:  # letters are repaired only if a garbled symbol confirms the encoding
         return text
-    letter_pattern = f"[{characters[LATIN_LEAD_BYTES]}]{continuation}"
+    letter_pattern = f"[{character_by_byte[LATIN_LEAD_BYTES]}]{continuation_pattern}"
     return re.sub(letter_pattern, redecode, repaired)
 
 

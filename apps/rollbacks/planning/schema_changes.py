@@ -32,7 +32,8 @@ def describe_changes(changes: Sequence[AssessedChange]) -> str:
 def explain_compatibility(evidence: CatalogueEvidence) -> str:
     """Explain why the schema is compatible with the target release, with any caveats.
 
-    Each change either has a user's exemption, or only widened the range of values that can be stored.
+    For a compatible target, each listed change was either declared harmless by a user (an exemption), or only widened
+    the range of values that can be stored.
     """
     sentences = ["The schema has had no breaking change since that release."]
     if exempt_names := [assessed.change.name for assessed in evidence.changes if assessed.exemption]:
@@ -56,7 +57,7 @@ def serialize_change(assessed: AssessedChange) -> SchemaChangeSpec:
 
 
 def list_read_findings(evidence: CatalogueEvidence) -> list[Finding]:
-    """Report when the schema was read. It is a finding so that the time stays out of the plan's hash."""
+    """Report when the schema was read. Findings are not hashed, so a later read does not change the plan's hash."""
     if evidence.read_at is None:
         return []
     read_at = evidence.read_at.astimezone(UTC)

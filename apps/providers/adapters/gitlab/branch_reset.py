@@ -53,7 +53,8 @@ def _is_reset(access: ConnectionConfig, head_sha: str, commit: str) -> bool:
 
 
 def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Overwrite the branch, but only if a backup branch points to its current head."""
+    """Reset the branch to the commit, but only if a backup branch points to its current head."""
+    # `read_prerequisite` reports a failed read as "nothing was sent", rather than as a write with an unknown outcome.
     branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     commit = read_prerequisite(partial(refs.resolve_sha, access, call.parameters["commit"]))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
@@ -73,15 +74,7 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         )
         return rejected_outcome(f"{message} Run “keep_branch” immediately before this step.", needs_operator=True)
 
-    # GitLab cannot move a branch, so overwrite it with a child of the target commit that changes no files.
-    noop_action = read_prerequisite(partial(_build_noop_action, access, commit))
-    body = {
-        "branch": branch,
-        "start_sha": commit,
-        "force": True,
-        "commit_message": f"Reset to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
-        "actions": [noop_action],
-    }
+    body = _build_reset_commit(access, attempt, branch, commit)
     response = send_write(access, attempt, "POST", "/repository/commits", body)
     if not response.ok:
         return outcomes.build_failure(
@@ -95,6 +88,23 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     return outcomes.build_success(
         response, message, evidence={"branch": branch, "sha": sha}, url=dig(new_commit, "web_url")
     )
+
+
+def _build_reset_commit(
+    access: ConnectionConfig, attempt: AttemptContext, branch: str, commit: str
+) -> dict[str, object]:
+    """Return the request body that overwrites the branch with a child of `commit` that changes no files.
+
+    GitLab's API cannot move a branch to an existing commit.
+    """
+    noop_action = read_prerequisite(partial(_build_noop_action, access, commit))
+    return {
+        "branch": branch,
+        "start_sha": commit,
+        "force": True,
+        "commit_message": f"Reset to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
+        "actions": [noop_action],
+    }
 
 
 def _build_noop_action(access: ConnectionConfig, commit: str) -> dict[str, object]:

@@ -34,6 +34,7 @@ def _declare_kubectl(verb: str, title: str, arguments: str = "") -> tuple[Comman
         only={"kind": "deploy*|sts|statefulset*|ds|daemonset*"},
         instructions="",  # only recognised, never printed as a manual fallback
     )
+    # The selector itself is the workload, so clear the `kind/name` mapping and the exclusion of selectors.
     by_selector = replace(
         by_name, template=f"{command} [{{kind}}] [--selector|-l {{workload}}] {options}", values={}, unless={}
     )

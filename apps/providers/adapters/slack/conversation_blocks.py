@@ -84,7 +84,8 @@ def iter_blocks(message: Message) -> Iterator[Block]:
     if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
         yield SectionBlock(text=MarkdownTextObject(text=section_text))
     if message.facts:
-        # Facts are "Name: value" lines. Allow five times their length for escaping ("&amp;"), and one more for markup.
+        # Facts are "Name: value" lines. Escaping can make one five times longer ("&" becomes "&amp;"), so a sixth of
+        # the limit always fits, with room for markup.
         max_raw_length = MAX_FACT_LENGTH // 6
         fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])

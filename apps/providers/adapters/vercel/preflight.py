@@ -49,14 +49,15 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, object]) -> list[Finding]:
     """Check the token's project permissions, falling back to its team role if Vercel omits them.
 
-    It is undocumented whether a denied permission appears as an empty list or is left out.
+    A permission counts as denied if it is empty or absent, because Vercel does not document which it sends.
     """
     if "deploymentRollback" not in permissions:
         return _check_team_role(access)
     missing_permissions = [label for name, label in REQUIRED_PERMISSIONS.items() if not permissions.get(name)]
     if not missing_permissions:
         return [Finding("ok", "The token has all required permissions.", "rights", may_write=True)]
-    level = "warning" if permissions.get("deploymentRollback") else "error"
+    can_roll_back = bool(permissions.get("deploymentRollback"))
+    level = "warning" if can_roll_back else "error"
     text = f"The token does not have permission to: {', '.join(missing_permissions)}. Update the token or its role."
     return [Finding(level, text, "rights", may_write=False)]
 
@@ -166,7 +167,7 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
     """Check that the values of the project's and the live deployment's environment variables can be read."""
     try:
         project_variables = variables.list_production_variables(access)
-        variables.fetch_project_values(access, project_variables)
+        variables.fetch_project_values(access, project_variables)  # only tests access
     except ProviderError as error:
         return [
             Finding("warning", f"{error} Environment variable changes cannot be detected or restored.", "variables")
@@ -176,7 +177,7 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
     results = [Finding("ok", _describe_variable_counts(len(project_variables), len(sensitive_names)), "variables")]
     try:
         if live_id:
-            variables.fetch_deployment_values(access, live_id)
+            variables.fetch_deployment_values(access, live_id)  # only tests access
     except ProviderError as error:
         text = "Variables can only be compared by modification time, and the portal cannot restore them."
         results.append(Finding("warning", f"{error} {text}", "variables"))
