@@ -71,19 +71,15 @@ def add_person(
 ) -> Person:
     """Add a person with the given role slugs, creating the user or reusing the one with this email.
 
-    Normally the person is invited and becomes active on acceptance, and sensitive roles wait for a second person's
-    approval. If `by` is SYSTEM, as on the command line, roles need no approval, and only an existing user with an
-    unverified email address needs an invitation.
-
-    `password` applies only to a new user and never overwrites an existing one. Raises InvalidInputError for an invalid
-    or duplicate email, or an unknown role.
+    Sensitive roles may wait for a second person's approval. `password` applies only to a new user. Raises
+    InvalidInputError for an invalid or duplicate email, or an unknown role.
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     normalised_email = email.strip().lower()
     # Never fall back to User.name, which another organisation may have set.
     display_name = name.strip() or normalised_email.partition("@")[0]
     person = Person(organisation=organisation, email=normalised_email, name=display_name)
-    if by is not SYSTEM or User.objects.filter(email=normalised_email, is_email_unverified=True).exists():
+    if _needs_invitation(normalised_email, by):
         person.membership = Membership.INVITED
         person.active = False
     _validate_fields(person)
@@ -96,11 +92,21 @@ def add_person(
     try:
         with transaction.atomic():
             person.save()
-    except IntegrityError as error:
+    except IntegrityError as error:  # added concurrently
         raise InvalidInputError(duplicate_message, field="email") from error
     record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
     _assign_initial_roles(person, requested_roles, by)
     return person
+
+
+def _needs_invitation(email: str, by: Actor) -> bool:
+    """Return whether the person must accept an invitation before becoming active.
+
+    Only SYSTEM, as on the command line, adds people directly, and not if their existing account's email is unverified.
+    """
+    if by is not SYSTEM:
+        return True
+    return User.objects.filter(email=email, is_email_unverified=True).exists()
 
 
 def _assign_initial_roles(person: Person, roles: Sequence[Role], by: Actor) -> None:
@@ -136,8 +142,7 @@ def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> 
 def assign_role(person: Person, role: Role, *, by: Person | System, source: str = "") -> Person:
     """Assign `role` to `person`, manually or through the SSO provider named in `source`.
 
-    Assigning a role again changes nothing, with one exception: a manual assignment replaces an SSO assignment, so that
-    the provider can no longer revoke it. If a second person must approve the role, this only requests that approval.
+    If a second person must approve the role, this only requests that approval.
     """
     person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
@@ -150,7 +155,8 @@ def assign_role(person: Person, role: Role, *, by: Person | System, source: str 
         is_approval_pending = _request_role_approval(person, [role], by)
         if not is_approval_pending:
             _create_assignment(person, role, by, source)
-    elif not source:  # an empty source means a manual assignment
+    elif not source:
+        # Assigning a role manually converts an existing SSO assignment, so that the provider can no longer revoke it.
         converted_count = assignment.exclude(source="").update(source="")
         if converted_count:
             record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
@@ -250,7 +256,7 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
         affected_permissions=grants.get_combined_permissions(roles_to_approve),
     )
     pending_change = request_second_approval(change, by=by)
-    if pending_change:
+    if pending_change:  # the person stays inactive until it is approved
         return person
     return _activate(person, by)
 

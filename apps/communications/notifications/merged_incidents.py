@@ -21,12 +21,22 @@ def list_target_incidents(update: Update, connection: Connection) -> list[Incide
     Status pages and pagers keep one entry per incident. A resolution goes to every open entry. Any other update goes to
     one, so that readers are not notified twice.
     """
-    survivor = update.incident
+    survivor = update.incident  # the incident that the duplicates were merged into
     duplicates = list(survivor.duplicates.order_by("number")) if _keeps_entries(connection) else []
     if not duplicates:
         return [survivor]
 
-    # An incident has an entry if a notification was sent for it or someone linked one.
+    targets = _filter_with_open_entry(survivor, duplicates, connection)
+    if not targets:
+        return [survivor]
+    return targets if update.phase == IncidentState.RESOLVED else targets[:1]
+
+
+def _filter_with_open_entry(survivor: Incident, duplicates: list[Incident], connection: Connection) -> list[Incident]:
+    """Return which of a merged incident and its duplicates have an unresolved entry in the external system.
+
+    An incident has an entry if a notification was sent for it or someone linked one.
+    """
     incidents = [survivor, *duplicates]
     notifications = Notification.objects.filter(connection=connection, incident__in=incidents).exclude(state="given_up")
     links = LinkedIncident.objects.filter(connection=connection, incident__in=incidents)
@@ -35,11 +45,7 @@ def list_target_incidents(update: Update, connection: Connection) -> list[Incide
     linked_ids = set(links.values_list("incident", flat=True))
     resolved_ids = set(resolved_before_merge.values_list("incident", flat=True))
     open_ids = (notified_ids | linked_ids) - resolved_ids
-
-    targets = [incident for incident in incidents if incident.pk in open_ids]
-    if not targets:
-        return [survivor]
-    return targets if update.phase == IncidentState.RESOLVED else targets[:1]
+    return [incident for incident in incidents if incident.pk in open_ids]
 
 
 def _keeps_entries(connection: Connection) -> bool:

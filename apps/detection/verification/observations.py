@@ -102,7 +102,7 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
     Nobody is notified of a failure. If there is no verdict by `now`, the workers continue the observation.
     """
     environment = lock_environment(period.environment)
-    period = environment.live_periods.select_related("deployment").get(pk=period.pk)
+    period = environment.live_periods.select_related("deployment").get(pk=period.pk)  # reload under the lock
     window = Window(period.started_at, period.started_at + environment.verification_minutes * MINUTE)
     previous = find_previous_period(period)
     observation = ReleaseObservation.objects.create(
@@ -116,9 +116,18 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
         next_check_at=now,
     )
 
-    decided_at = min(now, window.end, period.ended_at or now)
-    _save_samples(observation, [sample for sample in samples if _is_replayed(sample, window, decided_at)])
+    observed_until = min(now, window.end, period.ended_at or now)
+    _save_samples(observation, [sample for sample in samples if _is_replayed(sample, window, observed_until)])
     evidence = _load_evidence(observation, window)
+    return _conclude_replay(observation, evidence, observed_until)
+
+
+def _conclude_replay(
+    observation: ReleaseObservation, evidence: decision.Evidence, observed_until: datetime
+) -> Verification:
+    """Store and return the verdict on recorded samples, dated when a live observation would have reached it."""
+    period = observation.live_period
+    decided_at = observed_until
     verdict = decision.decide(evidence, decided_at)
     if verdict.state == VerificationState.FAILED or any(sample.failures for sample in evidence.samples):
         # A live observation could have failed early, so find the first moment at which there was a verdict.
@@ -150,6 +159,7 @@ def _is_replayed(sample: VerificationSample, window: Window, until: datetime) ->
 
 
 def _find_first_verdict_time(evidence: decision.Evidence) -> datetime | None:
+    """Return the time of the first sample after which the verdict was no longer pending, or None."""
     for sample in evidence.samples:
         if not sample.is_baseline and decision.decide(evidence, sample.measured_at).state != VerificationState.PENDING:
             return sample.measured_at
@@ -168,7 +178,7 @@ def _lock(claimed: ReleaseObservation) -> ReleaseObservation | None:
 
 
 def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
-    """Start, restart or resize the window as needed, and return the verdict at `now`."""
+    """Return the verdict at `now` on whether the observed release is healthy."""
     period = observation.live_period
     environment = period.environment
     if period.ended_at:
@@ -178,10 +188,16 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
     if environment.live_id != period.deployment_id:
         # During a portal upgrade, an older worker can replace the release without ending its live period.
         return _build_inconclusive("Replaced before the observation ended.")
+    return _evaluate_live(observation, environment, now)
 
-    window = _resize_window(observation, environment, now)
+
+def _evaluate_live(observation: ReleaseObservation, environment: Environment, now: datetime) -> Verification:
+    """Return the verdict on a live release, starting or restarting its window (the sampling period) as needed."""
+    window = _resize_window(observation, environment, now)  # None if sampling has yet to start
     if window and now >= window.end:
         return _evaluate_complete(observation, window, now)
+
+    # A rollout, rollback or maintenance would distort the samples, so start again once it has ended.
     if blocker := interference.find_blocker(environment, now):
         _discard_window(observation)
         if now - observation.created_at > MAX_WAIT:
@@ -197,6 +213,7 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
 
 
 def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -> Verification:
+    """Return the verdict on a release that is no longer live, as of the time it was replaced."""
     window = observation.window
     if window is None:
         return _build_inconclusive("Replaced before it was observed for a whole window.")
@@ -235,18 +252,15 @@ def _start_window(observation: ReleaseObservation, now: datetime) -> Window:
 
 
 def _resize_window(observation: ReleaseObservation, environment: Environment, now: datetime) -> Window | None:
-    """Adjust the window to the environment's current `verification_minutes`, but never end it in the past.
-
-    A much shorter window needs more frequent samples. Unless the existing ones already give a verdict, it is
-    discarded and None is returned, so that the observation restarts.
-    """
+    """Apply a changed `verification_minutes` to the running observation window. Return None if it must start anew."""
     window = observation.window
     if window is None or now >= window.end:
         return window
-    end = max(window.start + environment.verification_minutes * MINUTE, now)
+    end = max(window.start + environment.verification_minutes * MINUTE, now)  # never in the past
     resized = Window(window.start, end)
     is_much_shorter = resized.length < window.length / 2
     if is_much_shorter and not _is_conclusive(observation, resized, now):
+        # The samples so far were spaced for the longer window, and are too few for a verdict.
         _discard_window(observation)
     elif resized != window:
         _set_window(observation, resized, now)
@@ -297,18 +311,19 @@ def _apply(observation: ReleaseObservation, verdict: Verification, now: datetime
         _store_on_deployment(period.deployment, verdict)
         return
     _finish(observation, verdict, now)
-    if verdict.state == VerificationState.FAILED and period.ended_at is None:
+    is_still_live = period.ended_at is None
+    if verdict.state == VerificationState.FAILED and is_still_live:
         failed_verifications.handle_failure(period.deployment)
 
 
 def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> datetime:
     """Return when to check next. Checks are due slightly early, so that they do not just miss a worker's poll."""
     window = observation.window
-    if window is None:
+    if window is None:  # observation has not started, for example because a rollout is still in progress
         return now + BLOCKED_CHECK_INTERVAL - SCHEDULING_SLACK
     if now < window.first_sample_at:
         return window.first_sample_at - SCHEDULING_SLACK
-    if now >= window.end:  # only the last metrics are outstanding
+    if now >= window.end:  # only the last metrics are outstanding, so check again shortly
         return now + SCHEDULING_SLACK
     next_sample_at = now + window.sample_interval - SCHEDULING_SLACK
     return min(next_sample_at, window.end)
@@ -326,10 +341,10 @@ def _finish(observation: ReleaseObservation, verdict: Verification, now: datetim
     period = observation.live_period
     deployment = period.deployment
     deployment.environment = period.environment
-    # If the deployment was replaced and is now live again, it awaits a new observation. Leave it pending for that,
-    # unless this observation has verified it.
+    # A deployment that was replaced and is now live again gets a new observation, unless this one has verified it.
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
-    if verdict.state == VerificationState.VERIFIED or not is_live_again:
+    needs_new_observation = is_live_again and verdict.state != VerificationState.VERIFIED
+    if not needs_new_observation:
         _store_on_deployment(deployment, verdict)
     details = get_deployment_names(deployment)
     record_event(

@@ -43,42 +43,57 @@ def find_conflict(
         return Conflict(ConflictCode.RETIRED, f"{playbook.name} is retired: {playbook.retirement_reason}")
     if latest is None:
         return None
-    # `base_version` is the portal's version whose changes the file includes.
-    includes_latest = file.base_version == sources.get_version(latest)
-    source = sources.find_source(playbook)  # the record of the last push; None if the playbook is not managed in Git
-    if source is None:
+    includes_latest = file.base_version == sources.get_version(latest)  # the file is based on the latest revision
+    source = sources.find_source(playbook)  # the record of the last push
+    if source is None:  # the playbook is not managed in Git yet
         return None if includes_latest else _build_not_linked_conflict(playbook, latest)
-
-    last_push = f"{source.pushed_by.name} last pushed {sources.describe_source(source)}."
-    pushed_by = (source.pushed_by.name,)
-    if source.repository and not sources.is_same_repository(source, checkout.repository):
-        message = f"{playbook.name} is managed in {source.repository}, and this file is not from there. {last_push}"
-        return Conflict(ConflictCode.OTHER_REPOSITORY, message, pushed_by)
-    # `last_push_hash` identifies the last push that the client saw.
-    if file.last_push_hash is not None and file.last_push_hash != sources.hash_text(source.content):
-        message = f"Another push changed {playbook.name} while this one was running. {last_push}"
-        return Conflict(ConflictCode.CONCURRENT_PUSH, message, pushed_by)
-    # A file that is based on a pulled copy of the last push includes it, whatever the Git history says.
-    is_pulled_copy = includes_latest and sources.is_same_text(latest.content, source.content)
-    if not is_pulled_copy and _is_stale(source, latest, file, checkout):
-        message = f"This checkout does not include the last push of {playbook.name}. {last_push}"
-        return Conflict(ConflictCode.STALE_CHECKOUT, message, pushed_by)
+    if conflict := _find_push_conflict(playbook, latest, file, checkout, source, includes_latest):
+        return conflict
     if sources.has_portal_changes(source, latest) and not includes_latest:
         return _build_edit_conflict(playbook, latest, source)
     return None
 
 
+def _find_push_conflict(
+    playbook: Playbook,
+    latest: Revision,
+    file: PlaybookFile,
+    checkout: Checkout,
+    source: GitSource,
+    includes_latest: bool,
+) -> Conflict | None:
+    """Return the file's conflict with the playbook's last push, which `source` records, or None.
+
+    `includes_latest` is whether the file is based on the latest revision.
+    """
+    last_push = f"{source.pushed_by.name} last pushed {sources.describe_source(source)}."
+    pushed_by = (source.pushed_by.name,)
+    if source.repository and not sources.is_same_repository(source, checkout.repository):
+        message = f"{playbook.name} is managed in {source.repository}, and this file is not from there. {last_push}"
+        return Conflict(ConflictCode.OTHER_REPOSITORY, message, pushed_by)
+
+    expected_hash = file.last_push_hash  # of the last push that the client saw
+    if expected_hash is not None and expected_hash != sources.hash_text(source.content):
+        message = f"Another push changed {playbook.name} while this one was running. {last_push}"
+        return Conflict(ConflictCode.CONCURRENT_PUSH, message, pushed_by)
+
+    # The Git history is irrelevant if the user has pulled the last push's text from the portal.
+    is_pulled_copy = includes_latest and sources.is_same_text(latest.content, source.content)
+    if not is_pulled_copy and _is_stale(source, latest, file, checkout):
+        message = f"This checkout does not include the last push of {playbook.name}. {last_push}"
+        return Conflict(ConflictCode.STALE_CHECKOUT, message, pushed_by)
+    return None
+
+
 def _is_stale(source: GitSource, latest: Revision, file: PlaybookFile, checkout: Checkout) -> bool:
-    """Return True if the file is older than the playbook's last push, which `source` records."""
-    if not checkout.commit:
-        # Without Git history, compare versions: the client updates the file's base version after each push.
-        # An outdated base indicates a missed push only if the latest revision came from a push, not from the portal.
-        latest_came_from_push = sources.is_same_text(latest.content, source.content)
-        has_outdated_base = file.base_version is not None and file.base_version != sources.get_version(latest)
-        return latest_came_from_push and has_outdated_base
-    if file.contains_last_push is not None:  # the client could determine it from its Git history
-        return not file.contains_last_push
-    return is_older_commit(source, checkout)
+    """Return True if pushing the file would overwrite a more recent push, which `source` records."""
+    if not checkout.commit:  # no Git history, so check which revision the file is based on
+        is_latest_revision_from_push = sources.is_same_text(latest.content, source.content)
+        lacks_latest_revision = file.base_version is not None and file.base_version != sources.get_version(latest)
+        return is_latest_revision_from_push and lacks_latest_revision
+    if file.contains_last_push is None:  # the client could not tell from its Git history
+        return is_older_commit(source, checkout)
+    return not file.contains_last_push
 
 
 def is_older_commit(source: GitSource, checkout: Checkout) -> bool:

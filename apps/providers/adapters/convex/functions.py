@@ -48,7 +48,8 @@ def check_health(access: ConnectionConfig) -> CheckResult:
         return CheckResult.from_message(False, message)
     if not response.ok:
         raise PUBLIC_API.build_read_error(access, response, "The latest data timestamp")
-    timestamp_ns = client.parse_int64({"$integer": dig(response.json(), "ts")})
+    encoded_timestamp = {"$integer": dig(response.json(), "ts")}  # Convex's JSON form of a base64-encoded integer
+    timestamp_ns = client.parse_int64(encoded_timestamp)
     if timestamp_ns is None:
         raise ProviderError("The Convex response has no data timestamp.")
 

@@ -36,7 +36,10 @@ class Path:
         return f"${text}" if self.from_root or not text else text.removeprefix(".")
 
     def resolve(self, node: Any, root: object) -> object:
-        """Return the value at this path. Raises MissingFieldError if it is absent or null."""
+        """Return the value at this path, starting from `node`, or from the document's `root` if the path is absolute.
+
+        Raises MissingFieldError if the value is absent or null.
+        """
         node = root if self.from_root else node
         for position, step in enumerate(self.steps):
             if isinstance(step, str):

@@ -46,7 +46,11 @@ class ColumnType:
 
 
 def classify_type_change(old_name: str, new_name: str) -> Severity:
-    """Return MAY_BREAK unless the new type accepts all values of the old one and supports the same operators."""
+    """Rate the risk of a column's type change for code that was written for the old type.
+
+    Longer text is COMPATIBLE. Other wider types are DATA_DEPENDENT, because they can hold values that the code does not
+    expect. Anything else MAY_BREAK.
+    """
     if old_name.endswith("[]") and new_name.endswith("[]"):
         return classify_type_change(old_name.rstrip("[]"), new_name.rstrip("[]"))
     old = ColumnType.parse(old_name)
@@ -54,15 +58,15 @@ def classify_type_change(old_name: str, new_name: str) -> Severity:
     if old.name in TEXT_TYPES and new.name in TEXT_TYPES:
         return Severity.COMPATIBLE if new.size >= old.size else Severity.MAY_BREAK
     if old.name == new.name == "numeric":
-        # `size` is the total number of digits, or infinite, and `scale` the number after the decimal point.
-        keeps_fraction_digits = new.scale >= old.scale or new.size == math.inf
+        # `size` is the total number of digits, and `scale` the number after the decimal point.
+        is_unlimited = new.size == math.inf
+        keeps_fraction_digits = is_unlimited or new.scale >= old.scale
         keeps_integer_digits = new.size - new.scale >= old.size - old.scale
         is_wider = keeps_fraction_digits and keeps_integer_digits
     elif old.name == new.name and old.name.startswith(("time", "bit varying")):  # `size` is the precision or length
         is_wider = new.size >= old.size
     else:
         is_wider = new.name in WIDER_TYPES.get(old.name, ())
-    # A wider type can hold values that old code does not expect.
     return Severity.DATA_DEPENDENT if is_wider else Severity.MAY_BREAK
 
 
@@ -94,6 +98,8 @@ def compare_columns(old: CatalogueObject, new: CatalogueObject, domains: Domains
         yield build_insert_failure(old, "not_null_added", "no longer accepts NULL")
     elif was_required and not is_required:
         yield build_change(old, "not_null_removed", Severity.DATA_DEPENDENT, "can now be NULL")
+
+    # Defaults are compared only if nothing changed about how the database generates the column's value.
     if _is_read_only(new) and not _is_read_only(old):
         yield build_change(old, "column_read_only", Severity.MAY_BREAK, "is now generated and cannot be written")
     elif old.attributes.get("generated") != new.attributes.get("generated"):

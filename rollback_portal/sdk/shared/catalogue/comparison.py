@@ -70,23 +70,30 @@ def _is_removal_reported_elsewhere(item: CatalogueObject, present: CatalogueSnap
 
 
 def _classify_new_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
-    """Yield a change for each database object in `present` but not in the older `target`, except table-owned ones."""
-    # For each function name, the numbers of arguments that its existing overloads accept.
-    argument_counts: defaultdict[tuple[str, ...], set[int]] = defaultdict(set)
-    for key, old in target.objects.items():
-        if old.kind == "function" and key in present.objects:
-            argument_counts[old.path].update(_list_argument_counts(old))
-
+    """Yield a change for each database object added since the `target` snapshot. Tables are compared separately."""
+    argument_counts = _map_argument_counts(target, present)
     for key, new in present.objects.items():
         belongs_to_table = new.kind in TABLE_KINDS or new.attributes.get("owned_by")
         if belongs_to_table or key in target.objects:
             continue
         existing_counts = argument_counts[new.path]
+        # Two functions with the same name can clash if they accept the same number of arguments.
         if new.kind == "function" and any(count in existing_counts for count in _list_argument_counts(new)):
             predicate = "is a new overload, and can make existing calls ambiguous"
             yield build_change(new, "overload_added", Severity.MAY_BREAK, predicate)
         else:
             yield build_addition(new)
+
+
+def _map_argument_counts(
+    target: CatalogueSnapshot, present: CatalogueSnapshot
+) -> defaultdict[tuple[str, ...], set[int]]:
+    """Map the qualified name of each function in both snapshots to the argument counts that its overloads accept."""
+    argument_counts: defaultdict[tuple[str, ...], set[int]] = defaultdict(set)
+    for key, old in target.objects.items():
+        if old.kind == "function" and key in present.objects:
+            argument_counts[old.path].update(_list_argument_counts(old))
+    return argument_counts
 
 
 def _list_argument_counts(function: CatalogueObject) -> range:
