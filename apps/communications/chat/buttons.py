@@ -103,13 +103,13 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
     person = accounts.find_linked_person(connection, interaction)
     if person is None:
         return NOT_LINKED_MESSAGE.format(url=accounts.build_link_url(connection, interaction))
-    request_id, _, content_hash = interaction.value.partition(":")
+    request_id, _, content_hash = interaction.value.partition(":")  # the hash identifies what the voter was shown
     approval_request = _find_approval_request(connection, request_id)
     if approval_request is None:
         return REQUEST_MISSING_MESSAGE
 
     requests = list_decided_together(approval_request)
-    if approval_request.state == ApprovalState.OPEN:
+    if approval_request.state == ApprovalState.OPEN:  # `cast_vote` handles a request that is already closed
         permission = may_vote_in_chat(requests)
         if not permission:
             return f"{permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"

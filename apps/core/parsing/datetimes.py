@@ -80,7 +80,7 @@ def parse_leading_date(text: str, date_order: str = "") -> LeadingDate:
     `date_order` disambiguates dates such as 03/04/2026.
     """
     line = normalise_whitespace(text)
-    match = _match_date(line, date_order)
+    match = _match_date(line, date_order)  # all zeros if there is no date, which `date()` rejects
     try:
         return LeadingDate(date(match.year, match.month, match.day), line[match.end :])
     except ValueError:
@@ -201,7 +201,7 @@ def _read_numeric_date(match: re.Match[str], date_order: str) -> DateMatch:
         if not date_order:
             raise _ambiguous_date_error(match[0], first_number, second_number, year)
         is_month_first = date_order == MONTH_FIRST
-    else:
+    else:  # only one order is possible, or both give the same date
         is_month_first = second_number > 12
     if is_month_first:
         return DateMatch(year, month=first_number, day=second_number, end=match.end())

@@ -49,7 +49,8 @@ def parse_emails(text: str) -> list[str]:
         if "@" not in line:
             emails.append(line)
             continue
-        has_display_names = "<" in line or '"' in line  # these can contain spaces, so getaddresses() must split them
+        has_display_names = "<" in line or '"' in line
+        # Display names can contain spaces, so leave those lines for getaddresses(), which splits only at commas.
         parts = [line.replace(";", ",")] if has_display_names else re.split(r"[;\s]+", line)
         for part in parts:
             if entry := part.strip(" ,"):
@@ -67,6 +68,8 @@ def _split_names(line: str, known_names: Collection[str]) -> list[str]:
     parts = [part.strip() for part in line.split(";") if part.strip()]
     if len(parts) > 1:
         return [name for part in parts for name in _split_names(part, known_names)]
+
+    # “Acme, Inc.” is one name, but “Acme, Globex” is ambiguous.
     comma_parts = [part.strip() for part in line.split(",") if part.strip()]
     suffixes = [part.replace(".", "") for part in comma_parts[1:]]
     if all(LEGAL_FORM_RE.fullmatch(suffix) for suffix in suffixes):  # also true if there is no comma

@@ -44,12 +44,9 @@ def close_abandoned_jobs() -> int:
 
 
 def _close_abandoned_job(job_id: UUID) -> int:
-    """Close a job that no worker is waiting for, and return the number of rows closed.
-
-    A read-only job is deleted. Any other is withdrawn if it never started, marked as unresponsive if it is running,
-    or recorded as late if it has finished. Each call below does nothing unless the job is in the matching state.
-    """
+    """Close a job that no worker is waiting for, and return the number of rows closed."""
     abandoned = get_abandoned_jobs().filter(pk=job_id)
+    # Each step below affects the job only in one case: read-only, never started, running, or finished.
     closed_count, _ = abandoned.filter(read_only=True).delete()
     closed_count += jobs.withdraw(abandoned, "No worker permitted the job to start in time.")
     closed_count += jobs.mark_silent(abandoned, "The runner stopped responding after the job had started.")

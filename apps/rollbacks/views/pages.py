@@ -37,12 +37,11 @@ from apps.timeline.live import stream
 
 @require_GET
 def rollback_list(request: Request) -> HttpResponse:
-    """List rollbacks, latest first, with filters."""
+    """List rollbacks, latest first, with filters. A group (a rollback of several environments) gets one row."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     form = FilterForm(request.GET, person=request.person)
-    runs = filter_by_visibility(
-        form.apply(Rollback.objects.visible_to(request.person)), get_internal_visibility(request.person)
-    )
+    matching_runs = form.apply(Rollback.objects.visible_to(request.person))
+    runs = filter_by_visibility(matching_runs, get_internal_visibility(request.person))
     runs = runs.first_per_group().select_related(
         "service", "environment", "approval_request", "incident", "requester", "group__joint_approval"
     )
@@ -117,11 +116,11 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """Re-render the worker status and the viewer's voting form. Responds with 204 if availability has not changed."""
+    """Re-render the worker status and voting form if workers have come or gone. Otherwise respond with 204."""
     get_minimal_rollback_or_404(request, pk)  # a cheap access check
-    # `were` is "1" if any worker was running when the page was last rendered.
+    had_workers = request.GET.get("were")  # "1" or "0", as of the page's last render
     has_workers = "1" if count_live_workers() else "0"
-    if request.GET.get("were") == has_workers:
+    if had_workers == has_workers:
         return HttpResponse(status=204)
     context = build_viewer_context(request, get_rollback_or_404(request, pk))
     return render(request, "rollbacks/_workers_partials.html", context)

@@ -26,7 +26,7 @@ class Command(BaseCommand):
         (settings.DATA_DIR / "was-set-up").touch()  # marks it as a real installation
         self.stdout.write(f"Deactivated {retired.people} demo users and revoked {retired.tokens} tokens.")
 
-        format_command = settings.CALLED  # spells a command for this kind of installation
+        format_command = settings.CALLED  # returns a command as it must be typed in this kind of installation
         administrators = Person.objects.filter(active=True, roles__permission_codes__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(

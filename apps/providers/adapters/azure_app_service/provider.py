@@ -107,7 +107,7 @@ class AzureAppService(HostingProvider[SlotPair]):
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Return the identifiers by which the portal detects that two connections control the same app.
 
-        Subscription IDs are globally unique, so one identifier omits the API endpoint that the default ones include.
+        The inherited ones include the API endpoint. Add one without it, because subscription IDs are globally unique.
         """
         subscription, group, app = (access.settings.get(name, "").strip() for name in self.account_settings)
         normalised_subscription = subscription.replace("-", "")
@@ -184,15 +184,19 @@ class AzureAppService(HostingProvider[SlotPair]):
             raise ChangeFailedError(rejected_outcome(message, needs_operator=True))
         if slots.production.reference == goal.reference:  # swapping again would take the release out of production
             return
+        self._send_swap(access, slots.staging.name, goal, changes)
 
+    def _send_swap(self, access: ConnectionConfig, slot_name: str, goal: Goal, changes: ChangeSender) -> None:
+        """Ask Azure to swap the slot into production. Raises InvalidResponseError unless Azure confirms it."""
         # As in the Azure CLI: `targetSlot` names the slot that is warmed up and swapped into production.
         response = changes.send(
             "POST",
             f"{client.get_app_path(access)}/slotsswap?api-version={client.WEB_API_VERSION}",
-            operation=f"swap “{slots.staging.name}” with production",
-            done="",  # the response is checked and the change recorded below
+            operation=f"swap “{slot_name}” with production",
+            # Skip the generic success message and response check. Both are handled below.
+            done="",
             confirms=None,
-            body={"targetSlot": slots.staging.name, "preserveVnet": True},
+            body={"targetSlot": slot_name, "preserveVnet": True},
             base_url=client.get_base_url(access),
         )
         # Azure confirms a swap with an empty 200 or 202 response.

@@ -83,10 +83,9 @@ def request_export(access: ConnectionConfig, attempt: AttemptContext, *, include
 
 
 def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
-    """Report whether an export has completed that is newer than the one seen before the step. Raises ProviderError.
+    """Report whether a new export has completed since the step started. Raises ProviderError.
 
-    Exports cannot be tagged, so their Convex timestamps are compared. The observation's identity is constant, so that
-    an export by someone else does not count as drift.
+    The identity, whose change would mean outside interference, is constant because other people's exports are harmless.
     """
     export = get_latest_export(access)
     if export is None:
@@ -101,8 +100,10 @@ def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> 
         return Observation(
             ObservedState.OTHER, f"Latest export status: {sanitise_text(export.state)}.", CONSTANT_IDENTITY, readings
         )
-    baseline = attempt.baseline_readings if attempt else None
-    if baseline is not None and timestamp_ns > int(baseline.get("snapshot", 0)):
+
+    # Exports cannot be tagged, so compare the timestamp with the one that was observed before the step.
+    readings_before_step = attempt.baseline_readings if attempt else None
+    if readings_before_step is not None and timestamp_ns > int(readings_before_step.get("snapshot", 0)):
         return Observation(ObservedState.DESIRED, f"{describe_export(export)} is ready.", CONSTANT_IDENTITY, readings)
     message = f"{describe_export(export)} predates this step. The step creates a new snapshot."
     return Observation(ObservedState.OTHER, message, CONSTANT_IDENTITY, readings)

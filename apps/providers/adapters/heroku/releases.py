@@ -71,16 +71,18 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
     # A rollback creates a copy of a release. A "reference" is the original's ID, which all its copies share.
     references = _resolve_references(releases, is_code_only(access))
     current_id = app.current["id"] if app.current else ""
-    current_version = app.current["version"] if app.current else 0
     current_reference = references.get(current_id, "")
-    newer_releases = [release for release in releases if release["version"] > current_version]
-    pending_ids = [release["id"] for release in newer_releases if release["status"] == "pending"]
-    pending_reference = references[pending_ids[0]] if pending_ids else ""
 
-    # The current release counts as failed only if its dynos crashed and it is not being released again.
+    # Releases newer than the current one are still pending, or have failed.
+    current_version = app.current["version"] if app.current else 0
+    newer_releases = [release for release in releases if release["version"] > current_version]
+    latest_pending = next((release for release in newer_releases if release["status"] == "pending"), None)
+    pending_reference = references[latest_pending["id"]] if latest_pending else ""
+
     failures = _collect_failures(newer_releases, references)
-    failures.pop(current_reference, None)
-    if pending_reference != current_reference and _has_crashed_dyno(dynos, current_id):
+    failures.pop(current_reference, None)  # a failed copy does not affect the release that is already running
+    is_being_released_again = pending_reference == current_reference
+    if not is_being_released_again and _has_crashed_dyno(dynos, current_id):
         failures[current_reference] = "Check the app's logs."
 
     return HostState(
@@ -110,6 +112,7 @@ def _collect_failures(releases: Sequence[Json], references: Mapping[str, str]) -
 
     `references` maps each release ID to its original's ID, since a rollback creates a copy. `releases` is newest first.
     """
+    # Iterate oldest first, so that the latest attempt overwrites the earlier ones.
     latest_statuses = {references[release["id"]]: release["status"] for release in reversed(releases)}
     return {
         reference: FAILURE_BY_STATUS[status]
@@ -123,10 +126,9 @@ def _has_crashed_dyno(dynos: Sequence[Json], release_id: str) -> bool:
 
 
 def _resolve_references(releases: Sequence[Json], code_only: bool) -> dict[str, str]:
-    """Map each release ID to the ID of its original, or to itself if it is not a copy made by a rollback.
+    """Map each release ID to the ID of its original. A rollback creates a copy; any other release is its own original.
 
-    A code-only rollback copies the build but not the config vars. Its release counts as a copy only if `code_only`
-    is set, meaning that this connection's rollbacks ignore config vars.
+    `code_only` means that this connection's rollbacks restore the build but not the config vars.
     """
     by_version = {release["version"]: release for release in releases}
     references: dict[str, str] = {}
@@ -136,9 +138,10 @@ def _resolve_references(releases: Sequence[Json], code_only: bool) -> dict[str, 
         if not copy_match:
             continue
         if copy_match["code_only"] and not code_only:
-            continue
+            continue  # only the build was copied, and this connection cares about config vars too
         original = by_version.get(int(copy_match["version"]))
         if original and get_artifact(original) == get_artifact(release):
+            # The original may itself be a copy, so use what it resolved to.
             references[release["id"]] = references.get(original["id"]) or release["id"]
     return references
 
@@ -172,6 +175,20 @@ def _describe_problem(dynos: Sequence[Json]) -> str:
     return f"Crashed dynos ({len(crashed_names)} of {len(dynos)}): {sanitise_text(', '.join(crashed_names))}."
 
 
+def _get_commits_by_artifact(releases: Sequence[Json]) -> dict[tuple[str, ...], str]:
+    """Return the commit of each build, keyed by the values of `get_artifact`.
+
+    Only a deploy's description names its commit. Other releases, such as config changes, reuse that deploy's build.
+    """
+    commits: dict[tuple[str, ...], str] = {}
+    for release in releases:
+        match = DEPLOY_DESCRIPTION_RE.fullmatch(release["description"])
+        artifact = get_artifact(release)
+        if match and artifact:
+            commits[tuple(artifact.values())] = match["commit"]
+    return commits
+
+
 def _build_releases(
     access: ConnectionConfig, releases: Sequence[Json], references: Mapping[str, str]
 ) -> tuple[HostedDeployment, ...]:
@@ -179,20 +196,15 @@ def _build_releases(
 
     `references` maps each release ID to its original's ID. The copies' IDs and versions become aliases.
     """
-    aliases: dict[str, list[str]] = {}
-    # Only a deploy's description names its commit. Other releases, such as config changes, reuse that deploy's build.
-    commit_by_artifact: dict[tuple[str, ...], str] = {}
+    aliases_by_original: dict[str, list[str]] = {}
     for release in releases:
-        reference = references[release["id"]]
-        aliases.setdefault(reference, []).extend([release["id"], f"v{release['version']}"])
-        match = DEPLOY_DESCRIPTION_RE.fullmatch(release["description"])
-        artifact = get_artifact(release)
-        if match and artifact:
-            commit_by_artifact[tuple(artifact.values())] = match["commit"]
+        original_id = references[release["id"]]
+        aliases_by_original.setdefault(original_id, []).extend([release["id"], f"v{release['version']}"])
+    commit_by_artifact = _get_commits_by_artifact(releases)
 
     deployments = []
     for release in releases:
-        if release["id"] not in aliases:  # a copy of another release
+        if release["id"] not in aliases_by_original:  # a copy of another release
             continue
         artifact = get_artifact(release)
         # A code-only rollback needs just the build. A full rollback needs Heroku to allow it.
@@ -207,7 +219,7 @@ def _build_releases(
             author=sanitise_text(dig(release, "user", "email")),
             is_candidate=is_candidate,
             version=f"v{release['version']}",
-            aliases=tuple(alias for alias in aliases[release["id"]] if alias != release["id"]),
+            aliases=tuple(alias for alias in aliases_by_original[release["id"]] if alias != release["id"]),
         )
         deployments.append(deployment)
     return tuple(deployments)
