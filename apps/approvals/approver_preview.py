@@ -203,7 +203,10 @@ class _CandidatePool:
 
 
 def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> tuple[Person, ...]:
-    """Return the people whose own request would make a slot unfillable, since they cannot approve it themselves."""
+    """Return the people whose own request could not get enough approvals, since they cannot approve it themselves.
+
+    A slot is one required vote, and `eligible_by_slot` lists who may cast each.
+    """
     if find_unfillable_slots(eligible_by_slot):
         return ()  # blocked regardless of who requests
     blocking_requesters = []

@@ -73,29 +73,16 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     base_content = get_content(base)
     latest_content = get_content(latest)
     user_edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
-    # Ignore edits that the latest revision already has. The others conflict if their field has changed since the base.
     changed_fields = [name for name in user_edits if user_edits[name] != latest_content[name]]
-    conflicts = [name for name in changed_fields if latest_content[name] != base_content[name]]
+    # A field conflicts if someone else has also changed it since the base revision.
+    conflicts = {name: latest_content[name] for name in changed_fields if latest_content[name] != base_content[name]}
     if conflicts:
-        raise ApplicationError(
-            (
-                f"Another user edited “{_get_section_title(conflicts[0])}” while you were editing. Your "
-                "changes were not saved. Merge both versions and save again."
-            ),
-            code="changed_meanwhile",
-            number=latest.number,
-            theirs={name: latest_content[name] for name in conflicts},
-        )
+        raise _build_edit_conflict(latest, conflicts)
     if not changed_fields:
         return latest
 
     revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **user_edits})
-    if postmortem.state != PostmortemState.DRAFT:
-        transition(postmortem, PostmortemState.DRAFT)
-    postmortem.reviewer = None
-    postmortem.reviewed_at = None
-    postmortem.published_at = None
-    postmortem.save(update_fields=["state", "reviewer", "reviewed_at", "published_at"])
+    _return_to_draft(postmortem)
     changed_titles = ", ".join(_get_section_title(name).lower() for name in changed_fields)
     record_event(
         events.REVISED,
@@ -106,6 +93,27 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
         what=changed_titles,
     )
     return revision
+
+
+def _build_edit_conflict(latest: PostmortemRevision, their_edits: Mapping[str, object]) -> ApplicationError:
+    """Return the error for fields that another user edited concurrently. The message names only the first."""
+    first_field = next(iter(their_edits))
+    return ApplicationError(
+        f"Another user edited “{_get_section_title(first_field)}” while you were editing. Your "
+        "changes were not saved. Merge both versions and save again.",
+        code="changed_meanwhile",
+        number=latest.number,
+        theirs=their_edits,
+    )
+
+
+def _return_to_draft(postmortem: Postmortem) -> None:
+    if postmortem.state != PostmortemState.DRAFT:
+        transition(postmortem, PostmortemState.DRAFT)
+    postmortem.reviewer = None
+    postmortem.reviewed_at = None
+    postmortem.published_at = None
+    postmortem.save(update_fields=["state", "reviewer", "reviewed_at", "published_at"])
 
 
 @transaction.atomic

@@ -75,7 +75,7 @@ class ReleaseName:
             return True
         if not self._is_comparable(other):  # one has no version number, or the packages differ
             return False
-        if self.build and other.build:
+        if self.build and other.build:  # both have explicit build metadata, such as "+45"
             return self.full_number == other.full_number
         # Image tags cannot contain "+", so Docker's metadata action writes "-" before the build metadata.
         return self.full_number.replace("+", "-") == other.full_number.replace("+", "-")
@@ -105,22 +105,29 @@ class ReleaseName:
         return bool(self.number and other.number) and not has_other_package
 
 
+def _has_moved_tag_suffix(label: str) -> bool:
+    """Return True if the label's suffix means that its tag was moved to a different image.
+
+    The portal tells deployments of one version apart with a suffix in parentheses. Only a revision suffix, as in
+    "1.2.0 (revision 3)", still refers to the same image.
+    """
+    return bool(PORTAL_SUFFIX_RE.search(label)) and REVISION_SEPARATOR not in label
+
+
 @lru_cache(maxsize=4096)
 def parse_name(text: str, commit: str = "") -> ReleaseName:
     """Parse a version, Git reference, commit hash or image reference. `commit` is empty if unknown."""
     text = text.strip()
     raw_label, digest = _split_digest(text)
     is_branch = raw_label.startswith("refs/heads/")
-    # The portal tells deployments of one version apart with a suffix in parentheses. "1.2.0 (revision 3)" is still
-    # 1.2.0, but any other suffix means that the tag was moved to a different image.
-    has_moved_tag = bool(PORTAL_SUFFIX_RE.search(raw_label)) and REVISION_SEPARATOR not in raw_label
-    label = _strip_location(PORTAL_SUFFIX_RE.sub("", raw_label), has_digest=bool(digest))
-    clean_label = DIRTY_SUFFIX_RE.sub("", label)
-    is_dirty = clean_label != label  # built from uncommitted changes
-    is_modified = has_moved_tag or is_dirty
+    label = PORTAL_SUFFIX_RE.sub("", raw_label)  # "1.2.0 (revision 3)" becomes "1.2.0"
+    label = _strip_location(label, has_digest=bool(digest))  # "refs/tags/v1" becomes "v1"
+    version_text = DIRTY_SUFFIX_RE.sub("", label)  # "v1-dirty" becomes "v1"
+    is_dirty = version_text != label  # built from uncommitted changes
+    is_modified = is_dirty or _has_moved_tag_suffix(raw_label)
 
     # A branch name is never read as a version number or a commit hash.
-    version = _parse_version("" if is_branch else clean_label)
+    version = _parse_version("" if is_branch else version_text)
     return ReleaseName(
         text=text,
         label=label,
@@ -193,12 +200,14 @@ def _parse_version(label: str) -> _Version:
     if git_describe and git_describe["distance"] == "0":  # "v1.2.0-0-g1a2b3c4" is the tag v1.2.0 itself
         label = f"{git_describe['tag']}+g{git_describe['commit']}"
 
-    # Split off a package prefix such as "api-", unless the label is already a plain version or looks like a branch.
     package = ""
-    package_match = None if get_version_number(label) else PACKAGE_RE.fullmatch(label)
-    if package_match and not BRANCH_PREFIX_RE.match(label):
-        label = package_match["version"]
-        package = package_match["package"].lower()
+    is_plain_version = bool(get_version_number(label))
+    looks_like_branch = BRANCH_PREFIX_RE.match(label)
+    if not is_plain_version and not looks_like_branch:
+        package_match = PACKAGE_RE.fullmatch(label)
+        if package_match:
+            package = package_match["package"].lower()
+            label = package_match["version"]
     if package in NEUTRAL_PACKAGES:  # a prefix such as "release-" names no package
         package = ""
 

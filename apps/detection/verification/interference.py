@@ -74,16 +74,16 @@ def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
 
 
 def load_incident_context(observation: ReleaseObservation, window: Window) -> IncidentContext:
-    """Summarise the incidents that overlap the window.
+    """Report whether incidents during the verification window began before or after the release went live.
 
-    An incident that began before this release is ignored if a release has been verified since it began.
+    An earlier incident is ignored if some release has passed verification despite it.
     """
     period = observation.live_period
     incidents = _filter_incidents(period.environment_id).filter(started_at__lte=window.end)
     overlapping = list(incidents.filter(Q(impact_end=None) | Q(impact_end__gt=window.start)).order_by("-started_at"))
     if not overlapping:
         return IncidentContext()
-    verified = ReleaseObservation.objects.filter(
+    passed_verifications = ReleaseObservation.objects.filter(
         live_period__environment=period.environment_id, state=VerificationState.VERIFIED, started_at__lt=window.start
     )
     has_new_incident = False
@@ -91,7 +91,7 @@ def load_incident_context(observation: ReleaseObservation, window: Window) -> In
     for incident in overlapping:
         if incident.started_at >= period.started_at:
             has_new_incident = True
-        elif not verified.filter(started_at__gt=incident.started_at).exists():
+        elif not passed_verifications.filter(started_at__gt=incident.started_at).exists():
             has_earlier_incident = True
     return IncidentContext(
         has_new_incident, has_earlier_incident, observation.previous_was_failing, follows_failed_release(period)

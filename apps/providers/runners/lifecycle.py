@@ -81,8 +81,8 @@ def renew_enrolment_token(runner: Runner, *, by: Actor) -> PendingEnrolment:
 def enrol(enrolment_token: str, *, hostname: str, version: str) -> Enrolment:
     """Use up an enrolment token, and return the runner, its token and its signing key. Raises InvalidTokenError.
 
-    A machine that enrolled earlier loses access, and plans that use the runner need a new approval. Secrets that
-    were entered for another machine are withheld.
+    If the runner was enrolled on another machine, that machine loses access and its secrets are not passed on to the
+    new one. Plans that use the runner need a new approval.
     """
     candidates = Runner.objects.filter(enrolment_token_hash=hash_token(enrolment_token), enrolment_expires_at__gt=Now())
     if candidate := candidates.first():

@@ -96,13 +96,14 @@ def apply_poll(previous: HoldProgress | None, passing: bool | None, now: datetim
     elapsed = now - previous.polled_at
     # `elapsed` is negative if the clock was set back.
     on_schedule = 0 <= elapsed.total_seconds() <= MAX_POLL_DELAY_SECONDS + previous.next_poll_seconds
-    unpolled_time = timedelta() if on_schedule else elapsed
-    updated = replace(previous, polled_at=now, unobserved=previous.unobserved + unpolled_time)
+    unobserved = timedelta() if on_schedule else elapsed
 
     if passing is False:
-        return replace(updated, passing_since=None)
-    if previous.passing_since is None:
-        return replace(updated, passing_since=now if passing else None)
-    # Move the start forward, so that unreadable or unpolled time does not count as passing.
-    uncounted_time = elapsed if passing is None else unpolled_time
-    return replace(updated, passing_since=previous.passing_since + uncounted_time)
+        passing_since = None
+    elif previous.passing_since is None:
+        passing_since = now if passing else None
+    else:
+        # Pause the count by moving its start forward over the time for which there is no reading.
+        paused_for = elapsed if passing is None else unobserved
+        passing_since = previous.passing_since + paused_for
+    return replace(previous, polled_at=now, passing_since=passing_since, unobserved=previous.unobserved + unobserved)

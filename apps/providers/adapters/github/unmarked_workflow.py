@@ -108,7 +108,8 @@ def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[o
 def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> object:
     """Return the workflow run that the dispatch started, or None if GitHub does not show it yet.
 
-    Without a run ID, look for the one run that did not exist before the dispatch. Raises ProviderError if that fails.
+    Without a run ID, look for the one run that did not exist before the dispatch. If the run cannot be identified,
+    raise AccessDeniedError, which tells the caller that retrying will not help.
     """
     if dispatch.run_id is not None:
         # A new run may return 404 at first.

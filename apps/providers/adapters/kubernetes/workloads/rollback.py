@@ -66,7 +66,7 @@ class BaselineRevision:
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-    """Return the plan's notes on the target revision, with parameters that fix its template hash and image digest.
+    """Return notes for the rollback plan, and parameters that tie it to the target's exact template and image.
 
     Raises ProviderError if the revision was pruned.
     """
@@ -111,41 +111,45 @@ def _describe_strategy_effects(
     return notes
 
 
-def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-    """Report whether the workload's spec has the target revision. Pod readiness is left to `verify`.
+def _describe_spec(workload: Workload, current: Revision | None, stall_reason: str) -> str:
+    """Describe the revision that the workload is set to, and anything that keeps it from rolling out."""
+    if current:
+        summary = f"{workload.ref} is set to revision {current.reference} ({describe_image(current, workload)})."
+    else:
+        summary = f"{workload.ref} is set to a revision that is still being created."
+    if stall_reason:
+        return f"{summary} {stall_reason}".rstrip()
+    if workload.paused:
+        return f"{summary} The rollout is paused."
+    return summary
 
-    The state is DESIRED only if nothing blocks the rollout. `in_progress` marks an unfinished change, so that the
-    engine does not mistake it for an outside change. `identity` has the values that it compares to detect those.
-    """
+
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+    """Report whether the workload is set to the target revision and free to roll out. `verify` checks the pods."""
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     current = revisions.find_current(workload, history)
     target = resolve_target(workload, call, history)
 
-    # The fingerprint is a hash of the pod template. It is "" until Argo Rollouts has observed a change.
-    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
-    spec_matches = spec_fingerprint == target.fingerprint and digests.is_pin_applied(call, workload)
-    # Even with the right spec, another request may be needed, such as deleting a failing pod.
-    pending_reason = _get_pending_reason(access, workload, target) if spec_matches else ""
-    in_progress = bool(pending_reason) or not spec_fingerprint
-    blocker = pending_reason
-    if workload.paused and not blocker:
-        blocker = "The rollout is paused."
-    state = ObservedState.DESIRED if spec_matches and not blocker else ObservedState.OTHER
+    template_hash = revisions.get_spec_fingerprint(workload, history)
+    awaits_controller = not template_hash  # Argo Rollouts has not observed the latest change yet
+    is_set_to_target = template_hash == target.fingerprint and digests.is_pin_applied(call, workload)
+    stall_reason = _get_pending_reason(access, workload, target) if is_set_to_target else ""
+    can_roll_out = not stall_reason and not workload.paused
+    current_reference = current.reference if current else ""
 
-    if current:
-        summary = f"{workload.ref} is set to revision {current.reference} ({describe_image(current, workload)})."
-    else:
-        summary = f"{workload.ref} is set to a revision that is still being created."
-    summary = f"{summary} {blocker}".rstrip()
-
-    identity = {"template": spec_fingerprint, **digests.get_identity(workload)}
-    readings = {"revision": current.reference if current else "", **digests.get_readings(access, workload)}
-    return Observation(state, summary, identity, readings, as_of=datetime.now(UTC), in_progress=in_progress)
+    return Observation(
+        state=ObservedState.DESIRED if is_set_to_target and can_roll_out else ObservedState.OTHER,
+        summary=_describe_spec(workload, current, stall_reason),
+        identity={"template": template_hash, **digests.get_identity(workload)},  # compared later to detect drift
+        readings={"revision": current_reference, **digests.get_readings(access, workload)},
+        as_of=datetime.now(UTC),
+        in_progress=awaits_controller or bool(stall_reason),  # an unfinished change must not count as drift
+    )
 
 
 def _get_pending_reason(access: ConnectionConfig, workload: Workload, target: Revision) -> str:
-    """Return why a workload with the target in its spec will not reach it unaided, or ""."""
+    """Return what stalls the rollout of a workload whose spec already has the target revision, or ""."""
     blocking_pods = stale_pods.list_blocking_pods(access, workload, target)
     if blocking_pods:
         return f"The rollout is blocked by failing pod {rollout.get_pod_name(blocking_pods[0])}."
@@ -201,7 +205,8 @@ def _patch_template(
     if workload.ref.kind is ROLLOUT:
         message += " Waiting for Argo Rollouts to pick up the change."
         return continue_later_outcome(message, response, RECONCILE_DELAY_SECONDS)
-    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})
+    revision_object_name = target.names[0]  # a revision can be stored in several Kubernetes objects
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": revision_object_name})
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -277,7 +282,7 @@ def _build_patch(workload: Workload, template: object, annotations: Mapping[str,
         {"op": "test", "path": "/spec/template", "value": workload.template},
         {"op": "replace", "path": "/spec/template", "value": template},
     ]
-    if workload.paused and owner is workload:  # otherwise this patch goes to another object than the paused one
+    if workload.paused and owner is workload:  # a patch to another object cannot resume the workload
         operations.append({"op": "replace", "path": "/spec/paused", "value": False})
     # Update kubectl's last-applied annotation too, so that the next `kubectl apply` can remove what this restores.
     last_applied = field_ownership.build_last_applied(owner.body, ("spec", "template"), template)
