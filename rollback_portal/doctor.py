@@ -301,8 +301,12 @@ def _check_audit_log() -> Iterator[Finding]:
             "undetected.",
         )
 
-    # Show the faults of the first report that has any. If neither does, report the newer one as passed.
     reports = [report for report in (current_report, daily_report) if report]
+    yield from _report_audit_verification(reports)
+
+
+def _report_audit_verification(reports: list[daily_check.VerificationReport]) -> Iterator[Finding]:
+    """Yield the faults of the newest report that has any, or else the latest success. Pass the newest first."""
     for report in reports:
         if report.faults:
             for fault in report.faults:
@@ -382,6 +386,11 @@ def _check_encryption_keys() -> Iterator[Finding]:
     except credentials.EncryptionKeysError as missing_error:
         yield Finding(ERROR, str(missing_error))
         return
+    yield from _report_key_usage(key_usage)
+
+
+def _report_key_usage(key_usage: key_rotation.KeyUsage) -> Iterator[Finding]:
+    """Report the stored secrets that no key decrypts, and whether the old keys are still needed."""
     decryptable_count = key_usage.current_count + key_usage.outdated_count
     undecryptable_names = key_usage.lost
     if undecryptable_names:
@@ -396,6 +405,7 @@ def _check_encryption_keys() -> Iterator[Finding]:
         )
     else:
         yield Finding(OK, f"All stored secrets can be decrypted ({decryptable_count}).")
+
     if key_usage.outdated_count:
         yield Finding(
             WARNING,

@@ -160,11 +160,7 @@ def _insert_with_slots(approval_request: ApprovalRequest, slot_roles: Sequence[S
 
 
 def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
-    """Create the approver slots with a snapshot of their substitutes, who may vote from the due time.
-
-    If no other person holds the role, such as when the only commander is the requester, substitutes may vote
-    immediately.
-    """
+    """Create one slot per required vote, with a snapshot of its substitutes (backup approvers)."""
     slots = [
         ApproverSlot(
             organisation_id=approval_request.organisation_id,
@@ -175,16 +171,26 @@ def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequen
         for position, roles in enumerate(slot_roles, start=1)
     ]
 
-    substitutes_per_slot = list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else []
-    if any(substitutes_per_slot):
-        role_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
-        staffed_roles = set(role_assignments.values_list("role__slug", flat=True))
-        for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
-            if substitute_ids:
-                is_staffed = any(role in staffed_roles for role in slot.roles)
-                slot.substitutes = substitute_ids
-                slot.substitutes_from = approval_request.due_at if is_staffed else now
+    if approval_request.due_at:  # substitutes step in at the due time, so they need one
+        _assign_substitutes(approval_request, slots, now)
     ApproverSlot.objects.bulk_create(slots)
+
+
+def _assign_substitutes(approval_request: ApprovalRequest, slots: Sequence[ApproverSlot], now: datetime) -> None:
+    """Set the unsaved slots' backup approvers, who may vote from the due time.
+
+    They may vote at once if no eligible person holds the role, such as when its only holder is the requester.
+    """
+    substitutes_per_slot = list_substitute_ids(approval_request, [slot.roles for slot in slots])
+    if not any(substitutes_per_slot):
+        return
+    role_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+    staffed_roles = set(role_assignments.values_list("role__slug", flat=True))
+    for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
+        if substitute_ids:
+            is_staffed = any(role in staffed_roles for role in slot.roles)
+            slot.substitutes = substitute_ids
+            slot.substitutes_from = approval_request.due_at if is_staffed else now
 
 
 def _record_requested_event(

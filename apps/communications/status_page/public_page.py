@@ -70,7 +70,7 @@ class PublicIncident:
             impacts = self.incident.component_impacts  # type: ignore[attr-defined]  # set by a Prefetch
         else:
             impacts = []
-        # The primary environment belongs to the incident's own service.
+        # `names_by_environment` has the affected environments on the page. The primary one is the incident's own.
         service_ids = {
             self.incident.service_id if affected.is_primary else affected.environment.service_id
             for affected in self.names_by_environment
@@ -172,28 +172,26 @@ def _get_public_incidents(page: StatusPage, environment_ids: list[UUID], now: da
     """
     public_updates = Update.objects.filter(audience=Visibility.PUBLIC)
     has_public_update = Exists(public_updates.filter(incident=OuterRef("pk")))
-    incidents = Incident.objects.filter(organisation_id=page.organisation_id).affecting_any(environment_ids)
-    incidents = incidents.filter(has_public_update | Q(externally_visible=True))
-    incidents = incidents.prefetch_related(
-        Prefetch("updates", public_updates.order_by("created_at"), to_attr="public_updates")
-    )
+    on_page = Incident.objects.filter(organisation_id=page.organisation_id).affecting_any(environment_ids)
+    updates = Prefetch("updates", public_updates.order_by("created_at"), to_attr="public_updates")
+    public = on_page.filter(has_public_update | Q(externally_visible=True)).prefetch_related(updates)
 
     # An incident that was merged into another is not listed itself, but attached to that one as a duplicate.
-    duplicates = Prefetch("duplicates", incidents.order_by("number"), to_attr="public_duplicates")
-    incidents = incidents.unmerged().prefetch_related(duplicates)
+    duplicates = Prefetch("duplicates", public.order_by("number"), to_attr="public_duplicates")
+    unmerged = public.unmerged().prefetch_related(duplicates)
 
-    recently_resolved = incidents.filter(resolved_at__gte=now - HISTORY_PERIOD).order_by("-resolved_at")
+    recently_resolved = unmerged.filter(resolved_at__gte=now - HISTORY_PERIOD).order_by("-resolved_at")
     limit = MAX_PAST_INCIDENTS + 1  # the extra row reveals whether there are older incidents
-    incidents = incidents.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[:limit]))
+    open_or_recent = unmerged.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[:limit]))
 
-    impacts = (
-        IncidentImpact.objects.filter(client=None)  # an impact is on either a client or a component
-        .select_related("component")
-        .order_by("component__position", "component__name")
-    )
-    impact_prefetch = Prefetch("affected", impacts, to_attr="component_impacts")
-    incidents = incidents.prefetch_related(impact_prefetch, "affected_environments")
-    return incidents.order_by(F("resolved_at").desc(nulls_first=True), "-started_at")
+    impacts = Prefetch("affected", _get_component_impacts(), to_attr="component_impacts")
+    open_first = F("resolved_at").desc(nulls_first=True)
+    return open_or_recent.prefetch_related(impacts, "affected_environments").order_by(open_first, "-started_at")
+
+
+def _get_component_impacts() -> QuerySet[IncidentImpact]:
+    impacts = IncidentImpact.objects.filter(client=None)  # an impact is on either a client or a component
+    return impacts.select_related("component").order_by("component__position", "component__name")
 
 
 def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], now: datetime) -> list[PublicIncident]:

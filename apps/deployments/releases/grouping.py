@@ -61,22 +61,33 @@ def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, lis
     keys |= _assign_image_keys(deployments, keys)
     keys |= _infer_missing_keys(deployments, keys)
 
-    # A deployment that still has no key takes that of others with its provider ID, or else gets one of its own.
-    keys_by_id = _index(keys, _get_immutable_id)
-    groups = defaultdict(list)
-    for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
-        own_key = f"provider:{deployment.immutable_id}" if deployment.immutable_id else f"deployment:{deployment.id}"
-        shared_key = keys.get(deployment) or _get_only(keys_by_id[deployment.immutable_id])
-        groups[shared_key or own_key].append(deployment)
-
     releases: dict[str, list[DeploymentIdentity]] = {}
-    for key, group in groups.items():
+    for key, group in _group_by_key(deployments, keys).items():
         releases |= _split_builds(key, group)
     return releases
 
 
+def _group_by_key(deployments: Sequence[DeploymentIdentity], keys: Keys) -> dict[str, list[DeploymentIdentity]]:
+    """Group deployments by release key, oldest first, and choose a key for any that is missing from `keys`."""
+    keys_by_provider_id = _index(keys, _get_immutable_id)
+    groups = defaultdict(list)
+    for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
+        provider_id = deployment.immutable_id
+        if deployment in keys:
+            key = keys[deployment]
+        elif provider_id:  # join other deployments with this ID, if they agree on a key
+            key = _get_only(keys_by_provider_id[provider_id]) or f"provider:{provider_id}"
+        else:
+            key = f"deployment:{deployment.id}"
+        groups[key].append(deployment)
+    return groups
+
+
 def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -> Keys:
-    """Return release keys for deployments that are not in `keys`, from their immutable ID or version number."""
+    """Return release keys for deployments that are not in `keys`.
+
+    They take the key of other deployments with the same provider ID or else version number, if those agree on one.
+    """
     keys_by_id = _index(keys, _get_immutable_id)
     keys_by_version = _index(keys, _get_version_number)
     inferred_keys = {}
@@ -144,19 +155,25 @@ def _assign_commit_keys(deployments: Sequence[DeploymentIdentity]) -> Keys:
     for deployment in deployments:
         if commit := deployment.commit_hash:
             similar_hashes = hashes_by_prefix[commit[:SHORT_COMMIT_LENGTH]]
-            extensions = [other for other in similar_hashes if other.startswith(commit)]
-            longest = max(extensions, key=len)
-            is_unambiguous = all(longest.startswith(extension) for extension in extensions)
-            expanded = longest if is_unambiguous else commit
-            keys[deployment] = f"commit:{expanded}"
+            keys[deployment] = f"commit:{_expand_hash(commit, similar_hashes)}"
     return keys
+
+
+def _expand_hash(commit: str, known_hashes: set[str]) -> str:
+    """Return the longest form of an abbreviated commit hash, or `commit` itself if it matches different commits.
+
+    `known_hashes` must include `commit`.
+    """
+    matches = [known_hash for known_hash in known_hashes if known_hash.startswith(commit)]
+    longest = max(matches, key=len)
+    are_same_commit = all(longest.startswith(match) for match in matches)
+    return longest if are_same_commit else commit
 
 
 def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys) -> Keys:
     """Return release keys for deployments that have an image digest but no commit.
 
-    If other deployments with the same digest, or else the same version number, point to exactly one commit, the key is
-    that commit's key from `commit_keys`. Otherwise it is "image:<digest>".
+    If other deployments reveal exactly one commit for the image, its key is used. Otherwise it is "image:<digest>".
     """
     image_keys = {
         deployment: f"image:{deployment.digest}"
@@ -164,12 +181,14 @@ def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: K
         if deployment.digest and deployment not in commit_keys
     }
     commits_by_digest = _index(commit_keys, lambda deployment: deployment.digest)
-    commits_via_version = _match_images_by_version(image_keys, commit_keys)
-    keys = {}
+    commits_by_image_key = _match_images_by_version(image_keys, commit_keys)
+    release_keys = {}
     for deployment, image_key in image_keys.items():
-        possible_commits = commits_by_digest[deployment.digest] or commits_via_version[image_key]
-        keys[deployment] = _get_only(possible_commits) or image_key
-    return keys
+        possible_commits = commits_by_digest[deployment.digest]
+        if not possible_commits:  # fall back to deployments with the same version number
+            possible_commits = commits_by_image_key[image_key]
+        release_keys[deployment] = _get_only(possible_commits) or image_key
+    return release_keys
 
 
 def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict[str, set[str]]:

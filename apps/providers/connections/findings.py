@@ -26,20 +26,17 @@ StoredFindings = Sequence[StoredFinding]
 
 
 def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings) -> list[StoredFinding]:
-    """Return the findings as JSON.
-
-    A check that fails early learns neither the provider account's identifiers ("names") nor the credentials' expiry.
-    Both are then copied from `previous` onto the first error, so that an outage does not change which connections count
-    as production, or hide an expiry.
-    """
+    """Return a connection check's findings as JSON. On an error, keep facts that only the `previous` check learned."""
     stored = [_serialize_finding(finding) for finding in findings]
     first_error = next((finding for finding in stored if finding["level"] == "error"), None)
     if first_error is None:
         return stored
+
+    # Names identify the provider account. Losing them in an outage would change which connections count as production.
     previous_names = list_names(previous)
     if previous_names and not list_names(stored):
         first_error["previous_names"] = previous_names
-    if not get_expiry(stored):
+    if not get_expiry(stored):  # an outage must not hide that the credentials expire
         previous_expiry = get_expiry(previous)
         if previous_expiry:
             first_error["expires_at"] = previous_expiry.isoformat()

@@ -169,6 +169,7 @@ def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, 
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
     uninterruptible_notice = describe_uninterruptible_step(step, spec)
+    # An in-flight provider call's own timeout takes precedence over the step's.
     time_limit_fields = _build_long_call_fields(step, spec) or _build_timeout_fields(step)
     return {**row, "runs_on": uninterruptible_notice, **time_limit_fields}
 
@@ -201,19 +202,27 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "support": get_support_url(step),
     }
 
-    # For a check that must keep passing for some time, show its progress and a link to end the wait early.
-    hold_progress = hold_time.parse_progress(step.hold_progress) if in_progress else None
-    if hold_progress:
-        decision_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
-        row["holds"] = {
-            "since": hold_progress.passing_since,
-            "until": hold_progress.completes_at,
-            "needed": hold_progress.required,
-            "early": decision_url,
-        }
+    if in_progress:
+        row |= _build_hold_fields(rollback, step)
     if is_expanded:
         row |= _build_provider_link(rollback, spec)
     return {**row, **get_display_state(rollback, step, spec), **_build_outline(rollback, step, spec)}
+
+
+def _build_hold_fields(rollback: Rollback, step: Step) -> dict[str, object]:
+    """For a check that must keep passing for some time, return its progress and a link to end the wait early."""
+    progress = hold_time.parse_progress(step.hold_progress)
+    if not progress:
+        return {}
+    end_early_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
+    return {
+        "holds": {
+            "since": progress.passing_since,
+            "until": progress.completes_at,
+            "needed": progress.required,
+            "early": end_early_url,
+        }
+    }
 
 
 def _build_job_fields(step: Step, jobs: StepJobs | None) -> dict[str, object]:
@@ -298,10 +307,11 @@ def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dic
 
 
 def _format_done_indicator(step: Step, key: str) -> str:
-    """Return the caption, shown before its time, of a completed phase: "requested", "accepted" or "serving"."""
+    """Return the caption of an action's completed phase (`key`). The template appends the time: "sent 14:02"."""
     verified, total = count_verified(step)  # locations, such as domains, at which the change is checked
-    are_several_all_verified = total > 1 and verified == total
-    serving_text = f"all {total} verified," if are_several_all_verified else "verified"
+    serving_text = "verified"
+    if total > 1 and verified == total:
+        serving_text = f"all {total} verified,"
     provider = registry.get_provider(step.provider).name
     captions = {"requested": "sent", "accepted": f"by {provider}", "serving": serving_text}
     return captions[key]
@@ -318,16 +328,16 @@ def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: st
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:
-    """Split a verification result, such as `share.example → v2.30.4` or `<URL> <description>`, for display.
-
-    `mark` is its status, and is "done" once verified. Text in any other form is returned whole, as the "fact".
-    """
-    location, arrow, description = text.partition(" → ")
-    if arrow:
-        description = f"serving {description}" if mark == "done" else f"still {description}"
-    elif text.startswith("http"):
-        location, _, description = text.partition(" ")
-    return {"state": READING_MARKS.get(mark, mark), "fact": location, "text": description}
+    """Split a verification result into its subject ("fact") and a description. `mark` is "done" once verified."""
+    if " → " in text:  # such as "share.example → v2.30.4"
+        subject, _, version = text.partition(" → ")
+        description = f"serving {version}" if mark == "done" else f"still {version}"
+    elif text.startswith("http"):  # "<URL> <description>"
+        subject, _, description = text.partition(" ")
+    else:
+        subject = text
+        description = ""
+    return {"state": READING_MARKS.get(mark, mark), "fact": subject, "text": description}
 
 
 def _build_timeout_fields(step: Step) -> dict[str, object]:
@@ -355,9 +365,8 @@ def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
         "gives_up_at": in_flight.send_before,
     }
     if cancel_effect := PlannedStep(spec).action.when_cancelled:
-        # With `ends`, the template presents `runs_on` as how the call is stopped, not as a notice that it cannot be.
-        fields["runs_on"] = cancel_effect
-        fields["ends"] = True
+        fields["ends"] = True  # cancelling the run stops this call
+        fields["runs_on"] = cancel_effect  # the notice that explains what cancelling does
     return fields
 
 
