@@ -33,7 +33,7 @@ def _withdraw_single_vote(vote: Vote, *, by: Person) -> Vote:
     approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=vote.approval_request_id, organisation_id=vote.organisation_id
     )
-    vote = Vote.all_objects.get(pk=vote.pk, approval_request=approval_request)
+    vote = Vote.all_objects.get(pk=vote.pk, approval_request=approval_request)  # reload under the request's lock
     if vote.person_id != by.pk:
         raise ForbiddenError("You can only withdraw your own decision.")
     if vote.withdrawn_at:

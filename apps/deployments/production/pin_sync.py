@@ -26,26 +26,18 @@ def get_pending_pin_reference(report: HostReport) -> str:
 def sync_pin(environment: Environment, deployment: Deployment | None, report: HostReport) -> None:
     """Make the environment's pin, which blocks other releases after a rollback, match the provider's report.
 
-    `deployment` is the release to pin if the provider is blocking new ones. The caller holds the environment's lock.
+    `deployment` is the release that is live, or that the provider is switching to. The caller locks the environment.
     """
     pin = get_active_pin(environment)
-    is_blocking = report.pinned is not None
-    if pin and deployment:
-        if _is_redeployment_of_pinned(pin, deployment):
+    if pin:
+        if deployment and _is_redeployment_of_pinned(pin, deployment):  # such as a restart, so the pin follows it
             pin.deployment = deployment
             pin.save(update_fields=["deployment"])
-        if _has_bypassed_block(pin, deployment, report):
-            # A later release went live despite the block. Keep the pin: replacing it would void its approvals and
-            # make that release look like a rollback.
-            return
-
-    if pin:
         if pin.deployment == deployment:
-            _update_provider_block(environment, pin, is_blocking=is_blocking)
+            _update_provider_block(environment, pin, is_blocking=report.pinned is not None)
             return
-        is_rolled_back = deployment is not None and bool(deployment.rolled_back_by)
-        if is_rolled_back and not is_blocking:
-            return  # the pin remains in force while a rolled-back release is live
+        if deployment and _should_keep_pin(pin, deployment, report):
+            return
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_deployment_names(pin.deployment))
@@ -59,6 +51,16 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             since=report.pinned.since or report.fetched_at,
         )
         _record_pin_event(environment, pin)
+
+
+def _should_keep_pin(pin: Pin, live: Deployment, report: HostReport) -> bool:
+    """Return whether the pin stays in force although a release other than the pinned one is live."""
+    is_provider_blocking = report.pinned is not None
+    if is_provider_blocking:
+        # If a later release went live despite the block, replacing the pin would void its approvals and make that
+        # release look like a rollback.
+        return _has_bypassed_block(pin, live, report)
+    return bool(live.rolled_back_by)  # redeploying a release that was rolled back does not lift the pin
 
 
 def _update_provider_block(environment: Environment, pin: Pin, *, is_blocking: bool) -> None:

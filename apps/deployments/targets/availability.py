@@ -46,7 +46,7 @@ def get_stored_availability(deployment: Deployment) -> Availability:
 
 
 def apply_image_report(at_host: Availability, report: ImageReport | None) -> Availability:
-    """Combine the hosting provider's result with the registry check: usable only if all images were found too."""
+    """Downgrade the host's answer if the deployment's images are missing or unconfirmed. `usable=None` is unknown."""
     if at_host.usable is False:
         return at_host
     if report is None or report.state == ImageState.PRESENT:  # it has no images, or all of them exist

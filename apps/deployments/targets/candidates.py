@@ -81,12 +81,10 @@ class Target:
 
     @property
     def is_eligible_if_available(self) -> bool:
-        """Whether this could be the default rollback target, provided that the host can still serve it.
-
-        It must precede the live release, fail no fitness test, and change the code or undo a stuck rollout.
-        """
-        if self.is_stuck or self.is_newer:
+        """Whether this could be the default rollback target, provided that the host can still serve it."""
+        if self.is_stuck or self.is_newer:  # its own rollout is stuck, or it is newer than the live release
             return False
+        # Rolling back to the code that is already live helps only if that cancels another release's stuck rollout.
         runs_live_code = self.is_live or self.is_configuration_only
         if runs_live_code and not self.undoes_rollout:
             return False
@@ -152,11 +150,12 @@ def list_targets(
     visibility: Visibility | None = None,
     allow_unverified: bool = True,
 ) -> list[Target]:
-    """Return the latest deployments as possible rollback targets, latest first.
+    """Return the recent deployments as possible rollback targets, latest first. Add older ones if too few qualify.
 
-    `before` is when the issue began. Older eligible deployments are added if the latest ones include too few. With
-    `query_host`, the hosting provider is queried too (2.5 s timeout, cached for 5 s), with the stored results as a
-    fallback. If a release was ruled out in another environment, that is named only if it is in `visibility`.
+    - `before`: when the issue began.
+    - `query_host`: ask the hosting provider what it can serve (2.5 s timeout, cached for 5 s), not only stored results.
+    - `visibility`: the environments that may be named when explaining why a release is ruled out.
+    - `allow_unverified`: deployments that are not known to be good also qualify.
     """
     host_report = fetch_host_report(environment) if query_host else None
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
@@ -186,21 +185,19 @@ def _load_targets(
     host_report: HostReport | None,
     visibility: Visibility,
 ) -> list[Target]:
-    """Assess each selected deployment as a rollback target, for an issue that began at `before`.
-
-    One query, and another if any has a verdict, meaning that its release was rolled back or marked bad.
-    """
+    """Assess each selected deployment as a rollback target, for an issue that began at `before`."""
     deployments = list(annotate_releases_behind(annotate_eligibility(selection)))
-    with_verdict = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
-    unredacted = verdicts.get_deployment_verdicts(with_verdict)
-    verdicts_by_id = {pk: verdict.redact(visibility) for pk, verdict in unredacted.items()}
+    # A verdict says that a release was rolled back or marked bad, perhaps in an environment that the viewer cannot see.
+    ruled_out = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
+    full_verdicts = verdicts.get_deployment_verdicts(ruled_out)
+    visible_verdicts = {pk: verdict.redact(visibility) for pk, verdict in full_verdicts.items()}
     # Reuse the live deployment if it is already loaded, which saves a query.
     loaded_live = next((row for row in deployments if row.pk == environment.live_id), None)
     live = loaded_live or environment.live
 
     targets = []
     for deployment in deployments:
-        context = FitnessContext(get_eligibility(deployment), before, host_report, verdicts_by_id.get(deployment.pk))
+        context = FitnessContext(get_eligibility(deployment), before, host_report, visible_verdicts.get(deployment.pk))
         targets.append(_build_target(deployment, environment, live, context))
     return targets
 
@@ -265,9 +262,9 @@ def explain_no_target(targets: Iterable[Target]) -> str:
     if target is None:
         return "No earlier known good deployment found."
     version = target.deployment.version
-    if target.is_eligible:
+    if target.is_eligible:  # an eligible target is passed over only if the caller requires a verified one
         detail = f"{version} is unverified, so automatic rollbacks do not use it."
-    elif target.verdict:
+    elif target.verdict:  # its release was rolled back or marked bad
         detail = describe_verdict(target.deployment, target.verdict)
     elif target.is_configuration_only:
         detail = f"The other deployment of {version} has the same code, so it changes only the configuration."
@@ -318,8 +315,9 @@ def _get_availability(deployment: Deployment, host_report: HostReport | None) ->
 def _build_target(
     deployment: Deployment, environment: Environment, live: Deployment | None, context: FitnessContext
 ) -> Target:
-    """Assess the deployment as a rollback target. `context.before` is the start of the issue."""
-    hosted = context.host.find(deployment) if context.host else None
+    """Assess the deployment as a rollback target."""
+    issue_started_at = context.before
+    hosted = context.host.find(deployment) if context.host else None  # its entry in the hosting provider's list
     is_live = deployment.pk == environment.live_id
     return Target(
         deployment=deployment,
@@ -331,9 +329,9 @@ def _build_target(
         page=hosted.page if hosted else "",
         is_stuck=deployment == environment.stuck_release,
         # While an upgrade is stuck, the old release is still live, and rolling back to it undoes the upgrade.
-        undoes_rollout=is_live and suspected_rollout(environment, context.before) is not None,
+        undoes_rollout=is_live and suspected_rollout(environment, issue_started_at) is not None,
         verdict=context.verdict,
-        # It runs the same code as the release that it would replace.
+        # If it has the same code as the release that it would replace, only the configuration would change.
         is_configuration_only=deployment.has_same_release(live)
         or deployment.has_same_release(environment.stuck_upgrade),
         is_newer=live is not None and deployment.deployed_at > live.deployed_at,

@@ -41,17 +41,17 @@ def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[
     snapshots = _snapshot_steps(rollback, planned_steps, steps)
     steps_by_position = {step.position: step for step in steps}
     toggles = []
-    for toggle_step in scheduler.list_active_toggles(snapshots):
-        step_row = steps_by_position[toggle_step.position]
-        cleanup_steps = scheduler.list_cleanup_steps(toggle_step, snapshots)
-        if not cleanup_steps:
+    for snapshot in scheduler.list_active_toggles(snapshots):
+        step = steps_by_position[snapshot.position]
+        cleanup_steps = scheduler.list_cleanup_steps(snapshot, snapshots)
+        if not cleanup_steps:  # no step turns this toggle off
             continue
         first_cleanup = cleanup_steps[0]
         toggle = ActiveToggle(
-            name=toggle_step.turns_on,
-            sure=step_row.state == StepState.SUCCEEDED,  # otherwise it is only possibly on
-            since=step_row.finished_at or step_row.applied_at or step_row.started_at,
-            position=toggle_step.position,
+            name=snapshot.turns_on,
+            sure=step.state == StepState.SUCCEEDED,  # otherwise it is only possibly on
+            since=step.finished_at or step.applied_at or step.started_at,
+            position=snapshot.position,
             off_position=first_cleanup.position,
             off_name=first_cleanup.name,
         )
@@ -66,9 +66,9 @@ def annotate_cleanup(rows: Iterable[Mapping[str, Any]], active_toggles: Iterable
 
 
 def is_abandoned(rollback: Rollback, step: Step) -> bool:
-    """Return True if the run is ending without this step, and only undo or cleanup steps still run.
+    """Return True if the run has given up on this step, and is only undoing changes or cleaning up.
 
-    A cleanup step turns off something like a maintenance page, and runs however the rollback ends.
+    A cleanup step turns off something like a maintenance page. It always runs, so it is never abandoned.
     """
     cleanup_positions = [
         position for position, planned_step in load_planned_steps(rollback).items() if "turns_off" in planned_step.spec
@@ -77,15 +77,15 @@ def is_abandoned(rollback: Rollback, step: Step) -> bool:
         return False
     if rollback.compensating:  # the run is undoing its changes
         return True
-    if not cleanup_positions:  # the remaining cases apply only to a run that stays open to clean up
+    if not cleanup_positions:  # with nothing to clean up, a cancelled or halted run simply ends
         return False
     if rollback.cancel_requested:
         return True
 
-    # A step that halted the run is abandoned once a later cleanup step has started.
+    # A failure halts the run unless the step is set to continue or to ask an operator.
     has_halted_run = step.state == StepState.FAILED and step.on_failure not in {"continue", "ask"}
     later_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position)
-    return has_halted_run and later_cleanups.exclude(state=StepState.PENDING).exists()
+    return has_halted_run and later_cleanups.exclude(state=StepState.PENDING).exists()  # the cleanup has started
 
 
 def map_cleanup_steps(active_toggles: Iterable[ActiveToggle]) -> dict[int, str]:

@@ -34,6 +34,7 @@ def list_blockers(access: ConnectionConfig, slots: SlotPair) -> list[str]:
             if setting:
                 advice = f"“{setting}” must be set in both slots, and must not be a deployment slot setting."
             blockers.append(f"The release in “{slot.name}” cannot be identified. {advice}")
+    # A swap that has begun while Azure is idle is waiting for someone to complete it.
     if slots.is_swap_prepared and not slots.has_pending_operation:
         blockers.append("Another swap has begun, possibly with preview. Complete or cancel it in Azure first.")
     if slots.routed_percentages:

@@ -153,6 +153,7 @@ def _identify_by_setting(access: ConnectionConfig, path: str) -> HostedDeploymen
     version = sanitise_text(app_settings.get(name))
     if not version:
         return None
+    # A setting does not tell when the release was created, or whether it has served production.
     return HostedDeployment(version, created_at=None, ready=True, served_production=None, version=version)
 
 
@@ -166,6 +167,7 @@ def _identify_by_image(image: str) -> HostedDeployment | None:
         return None  # the name says nothing about the content
     short_digest = digest[: len("sha256:") + 12]
     version = tag if has_unique_tag else short_digest
+    # An image name does not tell when the release was created, or whether it has served production.
     return HostedDeployment(
         image, created_at=None, ready=True, served_production=None, version=version, image_digest=digest
     )
@@ -184,24 +186,26 @@ def _identify_by_deployment(access: ConnectionConfig, path: str) -> HostedDeploy
 
 
 def _list_releases(slots: SlotPair) -> tuple[HostedDeployment, ...]:
-    """List the releases in the production and staging slots, newest first.
-
-    Images have no date, so the order is inferred. After a swap, staging holds the older release, unless it has been
-    modified since.
-    """
+    """List the releases in the production and staging slots, newest first."""
     production = slots.production.release
     staging = slots.staging.release
     releases = [replace(production, served_production=True)] if production else []
     if not staging or staging.reference == slots.production.reference:
         return tuple(releases)
+    return (staging, *releases) if _is_staging_newer(slots, staging) else (*releases, staging)
 
+
+def _is_staging_newer(slots: SlotPair, staging: HostedDeployment) -> bool:
+    """Infer whether staging has the newer release, because images have no date to compare.
+
+    A swap leaves the older release in staging, so it is newer only if never swapped, or changed since the last swap.
+    """
     swapped_at = parse_timestamp(dig(slots.production.site, "slotSwapStatus", "timestampUtc"), default_zone=UTC)
     changed_at = staging.created_at or parse_timestamp(slots.staging.site.get("lastModifiedTimeUtc"), default_zone=UTC)
     if swapped_at is None:
-        is_staging_newer = True
-    else:  # the swap itself modifies the slot shortly afterwards, so ignore changes in that period
-        is_staging_newer = changed_at is not None and changed_at > swapped_at + SWAP_CLEANUP_TIME
-    return (staging, *releases) if is_staging_newer else (*releases, staging)
+        return True
+    # The swap itself modifies the slot shortly afterwards, so ignore changes in that period.
+    return changed_at is not None and changed_at > swapped_at + SWAP_CLEANUP_TIME
 
 
 def _get_traffic(slots: SlotPair) -> Traffic:

@@ -235,10 +235,11 @@ class CommandRunner(Provider):
             backup = executor.summarise(summary.backup_command) if summary.backup_command else None
         except ProviderError as error:
             refusal = str(error)
-        if refusal:
+        if refusal:  # from the executor, or from the error above
             generic_loss = RUN.lost  # the action's standard data loss warning
             backup_text = "None: the command cannot run."
             return DestructivePreview(generic_loss, backup_text, refusals=(refusal,))
+
         loss = f"Any data deleted by “{summary.title}” ({format_command_line(summary, call)})."
         if backup:
             backup_text = f"“{backup.title}” runs first. If the backup fails, the command does not run."
