@@ -172,6 +172,7 @@ def parse_email_url(url: str) -> EmailConfig:
 
 
 def _parse_oauth_options(options: Mapping[str, str], *, has_user: bool, is_encrypted: bool) -> Mapping[str, str]:
+    """Validate and return the EMAIL_URL query options if they select OAuth. Return {} for password authentication."""
     method = options.get("authentication", "password")
     if method == "password":
         return {}

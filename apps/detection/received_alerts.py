@@ -62,11 +62,9 @@ class AlertSummary:
         elif alert.outcome == AlertOutcome.NO_RULES:
             sentences.append(f"No alert rule covered {alert.connection.name} when the alert arrived.")
 
-        # If no rule matched, `alert.mismatch` records the closest one. `self.mismatches` is what the viewer may see
-        # of it, so it can be empty even then.
-        if self.mismatches:
+        if self.mismatches:  # empty if the viewer may not see the closest rule
             sentences.append(f"Closest rule: {describe_mismatches(self.mismatches)}")
-        elif alert.rule and not alert.mismatch:
+        elif alert.rule and not alert.mismatch:  # with a stored mismatch, the rule is only the closest one
             label = "Matched rule (since deleted)" if alert.rule.retired_at else "Matched rule"
             sentences.append(f"{label}: {alert_rules.describe_rule(alert.rule)}.")
         return " ".join(sentences)

@@ -29,7 +29,7 @@ def find_blocking_run(rollback: Rollback) -> Rollback | None:
 
 
 def is_only_monitoring(run: Rollback) -> bool:
-    """Return True if the run has made all its changes and is waiting for a check to keep passing for long enough."""
+    """Return True if the run has made all its changes and is only confirming that a check keeps passing."""
     stopped = run.pause_requested or run.cancel_requested or run.compensating
     if run.state != RollbackState.RUNNING or stopped:
         return False
@@ -37,8 +37,9 @@ def is_only_monitoring(run: Rollback) -> bool:
     if not remaining_steps:
         return False
     current_step = remaining_steps[0]
-    is_timing_check = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
-    return is_timing_check and all(map(_is_passive_step, remaining_steps))  # only checks and notifications remain
+    # `hold_progress` tracks a check that must keep passing for a set time.
+    is_confirming = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
+    return is_confirming and all(map(_is_passive_step, remaining_steps))  # only checks and notifications remain
 
 
 def list_remaining_steps(run: Rollback) -> list[Step]:

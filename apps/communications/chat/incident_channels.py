@@ -174,10 +174,8 @@ def _claim(channel_id: UUID) -> ChannelClaim | None:
     channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
     if channel is None:
         return None
-    # `may_exist` means that an unconfirmed request may have created the channel. The claim gets the value from earlier
-    # attempts. The row is then set to True, in case this worker dies after sending its own request.
-    claim = ChannelClaim(channel, may_exist=channel.may_exist)
-    channel.may_exist = True
+    claim = ChannelClaim(channel, may_exist=channel.may_exist)  # whether an earlier attempt may have created it
+    channel.may_exist = True  # saved before the request, in case this worker dies after sending it
     channel.attempts += 1
     channel.next_attempt_at = now + LEASE_DURATION
     channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
@@ -215,14 +213,25 @@ def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
         _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
         return
 
+    note = _invite_commander(provider, config, channel, external_id, attempt)
+    _save_success(channel, external_id, provider.get_channel_url(config, external_id), note)
+
+
+def _invite_commander(
+    provider: SupportsChannels,
+    config: ConnectionConfig,
+    channel: IncidentChannel,
+    external_id: str,
+    attempt: AttemptContext,
+) -> str:
+    """Invite the incident commander, if any, to the channel. Return an error message, or "" on success."""
     commander_id = channel.incident.commander_id
     invitee_ids = [commander_id] if commander_id else []
     members = accounts.get_linked_accounts(channel.connection, invitee_ids)
     invitation = provider.invite_members(config, external_id, list(members.values()), attempt)
-    note = ""
-    if invitation.kind is not OutcomeKind.SUCCEEDED:
-        note = f"Could not invite the commander: {invitation.message}"
-    _save_success(channel, external_id, provider.get_channel_url(config, external_id), note)
+    if invitation.kind is OutcomeKind.SUCCEEDED:
+        return ""
+    return f"Could not invite the commander: {invitation.message}"
 
 
 def _reconcile(
@@ -289,12 +298,13 @@ def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -
         leased_row.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
         return
 
-    if is_name_taken:  # by someone else's channel
+    if is_name_taken:  # someone else's channel has the name, so our requests created nothing
         may_exist = False
-    elif outcome.kind is OutcomeKind.AMBIGUOUS:
+    elif outcome.kind is OutcomeKind.AMBIGUOUS:  # this request may have created it
         may_exist = True
 
-    if outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS:
+    should_retry = outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS
+    if should_retry:
         backoff_index = min(channel.attempts, len(BACKOFF_SECONDS)) - 1
         delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
         leased_row.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))

@@ -26,29 +26,36 @@ class CoveredStep:
 
 
 def iter_covered(script: Script, declaration: Declaration, replaced: Collection[int]) -> Iterator[int]:
-    """Yield the indexes of the script's commands that become unnecessary once an action replaces those in `replaced`.
+    """Yield the indexes of other commands in the script that are redundant once an action replaces `replaced`.
 
     These are read-only lookups with the provider's CLI, and neighbouring changes that the action also makes.
-    `script.changing` has the indexes of the commands that change something.
     """
     programs = list_programs(declaration.provider)
     for index, invocation in enumerate(script.invocations):
-        if index not in script.changing and _is_lookup(invocation, programs):
+        is_read_only = index not in script.changing
+        if is_read_only and _is_lookup(invocation, programs):
             yield index
+    for direction in _list_directions(declaration.command):
+        yield from _iter_covered_changes(script, declaration.command, replaced, direction)
 
-    # Scan outwards from each replaced command, and stop at the first change that the action does not make.
-    command = declaration.command
+
+def _iter_covered_changes(
+    script: Script, command: CommandLine, replaced: Collection[int], direction: int
+) -> Iterator[int]:
+    """Yield the indexes of the script's changes that the action replacing `command` also makes ("covers").
+
+    A scan in `direction` starts at each index in `replaced`, and ends at the first unrelated change.
+    """
     change_indexes = script.changing.union(replaced)
-    for direction in _list_directions(command):
-        is_adjacent = False  # True from a replaced invocation up to the next unrelated change
-        for index in sorted(change_indexes, reverse=direction == BACKWARD):
-            invocation = script.invocations[index]
-            if index in replaced:
-                is_adjacent = True
-            elif is_adjacent and is_covered(invocation, command):
-                yield index
-            elif _ends_coverage(invocation, command):
-                is_adjacent = False
+    is_scanning = False
+    for index in sorted(change_indexes, reverse=direction == BACKWARD):
+        invocation = script.invocations[index]
+        if index in replaced:
+            is_scanning = True
+        elif is_scanning and is_covered(invocation, command):
+            yield index
+        elif _ends_coverage(invocation, command):
+            is_scanning = False
 
 
 def iter_covered_steps(
@@ -56,8 +63,7 @@ def iter_covered_steps(
 ) -> Iterator[CoveredStep]:
     """Yield the neighbouring playbook steps with commands that become unnecessary once `command` is automated.
 
-    `removed` has the indexes of the commands that the automation removes from `script`. A direction is not searched if
-    the script makes an unrelated change between those commands and the neighbouring step.
+    `removed` has the indexes of the commands that the automation removes from this step's `script`.
     """
     for direction in _list_directions(command):
         if direction == FORWARD:
@@ -68,7 +74,9 @@ def iter_covered_steps(
             first_removed = min(removed)
             intervening = [index for index in script.changing if index < first_removed]
             steps = surroundings.before
-        if not any(_ends_coverage(script.invocations[index], command) for index in intervening):
+        # An unrelated change between the removed commands and the neighbouring steps may depend on those steps.
+        has_unrelated_change = any(_ends_coverage(script.invocations[index], command) for index in intervening)
+        if not has_unrelated_change:
             yield from _walk_steps(steps, command, direction)
 
 
@@ -79,21 +87,21 @@ def _walk_steps(steps: Sequence[NearbyStep], command: CommandLine, direction: in
     `direction` is BACKWARD (-1) or FORWARD (1).
     """
     for distance, step in enumerate(steps, start=1):
-        # A pinned step must stay as it is, and a step without commands may change anything.
+        # A pinned step must not be edited, and the effect of a step without commands is unknown.
         if step.is_pinned or not step.script.invocations:
             return
-        covered: set[int] = set()
-        has_ended = False
-        for index in sorted(step.script.changing, reverse=direction == BACKWARD):
+        redundant_indexes: set[int] = set()
+        has_unrelated_change = False
+        for index in sorted(step.script.changing, reverse=direction == BACKWARD):  # skips read-only commands
             invocation = step.script.invocations[index]
             if is_covered(invocation, command):
-                covered.add(index)
+                redundant_indexes.add(index)
             elif _ends_coverage(invocation, command):
-                has_ended = True
+                has_unrelated_change = True
                 break
-        if covered:
-            yield CoveredStep(offset=distance * direction, step=step, indexes=frozenset(covered))
-        if has_ended:
+        if redundant_indexes:
+            yield CoveredStep(offset=distance * direction, step=step, indexes=frozenset(redundant_indexes))
+        if has_unrelated_change:
             return
 
 

@@ -47,7 +47,10 @@ NULLS = ("", "~", "null")  # the base loader returns every scalar as a string
 
 
 def import_kubeconfig(access: ConnectionConfig) -> ConnectionConfig:
-    """Replace the kubeconfig with its context's values, unless they were entered separately. Raises ConfigFileError."""
+    """Fill in the URL, namespace and credentials from a pasted kubeconfig, then drop it. Raises ConfigFileError.
+
+    Values that the user entered separately take precedence.
+    """
     credentials = {name: value for name, value in access.credentials.items() if value not in (None, "")}
     text = credentials.pop(KUBECONFIG, "")
     context_name = credentials.pop(CONTEXT, "")
@@ -66,7 +69,7 @@ def import_kubeconfig(access: ConnectionConfig) -> ConnectionConfig:
     if "certificate" not in credentials:
         credentials |= _get_ca_certificate(cluster)
     cloud_json = credentials.get(CLOUD_CREDENTIALS)
-    if isinstance(cloud_json, str):
+    if isinstance(cloud_json, str):  # signing in to EKS also needs the cluster's name and region
         credentials[CLOUD_CREDENTIALS] = add_eks_defaults(cloud_json, _get_eks_defaults(document, context, base_url))
     has_user_credentials = any(name in credentials for name in ("token", "client_certificate", CLOUD_CREDENTIALS))
     if not has_user_credentials:

@@ -37,7 +37,16 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
             yield build_removal(old.definition)
         elif new_tables[path] != old:
             yield from _compare_table(old, new_tables[path], context)
+    yield from _classify_new_tables(old_tables, new_tables, renamed_from, context)
 
+
+def _classify_new_tables(
+    old_tables: dict[TablePath, Table],
+    new_tables: dict[TablePath, Table],
+    renamed_from: dict[TablePath, TablePath],
+    context: SchemaContext,
+) -> Iterator[SchemaChange]:
+    """Yield the changes for added and renamed tables. `renamed_from` maps new paths to old ones."""
     for path, new in new_tables.items():
         if path in renamed_from:
             predicate = f"was renamed to `{new.definition.name}`, and a view has its old name"
@@ -53,9 +62,9 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
 def _resolve_renamed_tables(
     old_tables: dict[TablePath, Table], new_tables: dict[TablePath, Table]
 ) -> dict[TablePath, TablePath]:
-    """Find the tables that were renamed and left a view under their old name. Return their old paths by new path.
+    """Find the tables that were renamed and left a view under their old name. Return a map of new path → old path.
 
-    Modifies `new_tables`: each such view is replaced by the renamed table as it appears through the view.
+    Old code reaches such a table through the view, so in `new_tables`, replace the view with the table that it exposes.
     """
     old_paths = {}
     for path, old in old_tables.items():
@@ -86,7 +95,7 @@ def _compare_table(old: Table, new: Table, context: SchemaContext) -> Iterator[S
 
     # compare_remaining() reports any differing attribute, except those that have a specific comparison below.
     compared_below = ["row_security", "forced_row_security", "unpopulated"]
-    if _is_extended_projection(old, new):  # a view whose query differs only in the columns that it selects
+    if _is_extended_projection(old, new):  # the view's query only gained or lost columns, which are compared below
         compared_below += ["definition", "plain_query"]
     yield from compare_remaining(old.definition, new.definition, handled=compared_below)
 

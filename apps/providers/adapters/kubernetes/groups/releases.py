@@ -33,17 +33,16 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
 
 
 def live(access: ConnectionConfig) -> LiveRelease:
-    """Return the live release of a group of workloads, which is that of its first (primary) workload.
+    """Return the live release of a group of workloads. Raises ProviderError.
 
-    If others run a different version, report an unfinished rollout, which is stuck unless they are all progressing.
-
-    Raises ProviderError.
+    It is the first (primary) workload's release, reported as an unfinished rollout if others run a different version.
     """
     primary, *others = group_members.fetch_members(access)
     report = releases.live(primary.access)
     hosted_releases = tuple(_add_member_images(hosted, primary, others) for hosted in report.deployments)
     report = replace(report, deployments=hosted_releases)
-    desired = _find_by_reference(primary, report.moving_to or report.reference)
+    desired_reference = report.moving_to or report.reference  # the release being rolled out, or else the live one
+    desired = _find_by_reference(primary, desired_reference)
     if desired is None or not others:
         return report
 
@@ -90,7 +89,10 @@ def _report_mixed_versions(
 
 
 def pinned(access: ConnectionConfig) -> ProductionPin | None:
-    """Return why new releases are blocked for any member, or None. Raises ProviderError."""
+    """Return what blocks releases to any workload in the group, or None. Raises ProviderError.
+
+    The cause is either a GitOps controller that is on hold or a paused rollout.
+    """
     members = group_members.fetch_members(access)
     workloads = [member.workload for member in members]
     primary = members[0]
@@ -114,8 +116,9 @@ def _add_member_images(hosted: HostedDeployment, primary: Member, others: Sequen
         revision = group_matching.match_revision(primary, release, member).revision
         if revision is None:
             continue
+        # Only the primary workload has the release's main image, so none is specified here.
         for image in images.list_pulled_images([revision.template], main_image="", current_image=""):
-            # A member that already has this revision keeps its pods.
+            # A member that already has this revision keeps its pods, and so does not pull the image again.
             may_be_cached = image.may_be_cached or revision is member.current
             images_by_name.setdefault(image.name, replace(image, may_be_cached=may_be_cached))
     return replace(hosted, images=tuple(images_by_name.values()))
@@ -123,7 +126,7 @@ def _add_member_images(hosted: HostedDeployment, primary: Member, others: Sequen
 
 def _find_deviation(primary: Member, release: Revision, digest: str, member: Member) -> Deviation | None:
     """Return how a workload differs from the primary workload's `release`, whose image has `digest`, or None."""
-    if not member.workload.replicas:
+    if not member.workload.replicas:  # scaled to zero, so it runs nothing
         return None
     # A follower is released together with the primary, unlike a cache or a database that has its own versions.
     is_follower = group_matching.follows_primary(primary, member)
@@ -131,6 +134,7 @@ def _find_deviation(primary: Member, release: Revision, digest: str, member: Mem
         return rollout_deviation
 
     if group_matching.is_same_release(primary, release, member):
+        # One tag can point to different builds, so also compare digests if both workloads use the same image.
         has_same_image = member.get_image() == primary.get_image(release)
         return _find_digest_deviation(member, digest) if has_same_image else None
     if not is_follower or _is_left_behind_on_purpose(primary, release, member):
@@ -141,10 +145,9 @@ def _find_deviation(primary: Member, release: Revision, digest: str, member: Mem
 def _find_rollout_deviation(
     primary: Member, release: Revision, member: Member, *, is_follower: bool
 ) -> Deviation | None:
-    """Detect a workload in the group whose pods still run a different revision from its spec.
+    """Detect a workload (`member`) that is mid-rollout: its pods still run a different revision from its spec.
 
-    `is_follower` means that it is released together with the primary workload. In that case, the result also names the
-    primary's release that those pods belong to, unless that is `release` itself.
+    `is_follower` means that it is released together with the group's primary workload, which runs `release`.
     """
     if member.is_cron_job:
         return None
@@ -156,6 +159,8 @@ def _find_rollout_deviation(
     description = f"{member} is moving from {member.get_image(serving)} to {member.get_image()}"
     if report.stuck_reason:
         description += f" ({report.stuck_reason.rstrip('.')})"
+
+    # If the pods belong to another of the primary's releases, report which one.
     other_release = None
     if is_follower and not group_matching.is_same_release(primary, release, member, serving):
         other_release = group_matching.find_release(primary, member, serving)
@@ -172,38 +177,38 @@ def _find_digest_deviation(member: Member, digest: str) -> Deviation | None:
             running.update(images.list_pod_digests(pod, member.get_image()))
     unexpected = sorted(pod_digest for pod_digest in running if pod_digest and pod_digest != digest)
     if unexpected:
-        return Deviation(member, f"{member} runs {unexpected[0]} instead of {digest}", is_progressing=digest in running)
+        has_updated_pod = digest in running
+        return Deviation(member, f"{member} runs {unexpected[0]} instead of {digest}", is_progressing=has_updated_pod)
     return None
 
 
 def _is_left_behind_on_purpose(primary: Member, release: Revision, member: Member) -> bool:
-    """Return True if it is normal for this workload to run an older version than the group's primary workload.
-
-    Some pipelines deploy only the images that changed, so this is assumed if it has skipped a release before. A
-    workload that shares the primary's image repository is always built with it, so it never qualifies.
-    """
-    own_release = group_matching.find_release(primary, member)
-    if own_release is None:  # without a matching release, only a CronJob that is not newer qualifies
+    """Return True if it is normal for `member` to run an older version than the primary workload's `release`."""
+    member_release = group_matching.find_release(primary, member)
+    if member_release is None:  # a CronJob has no history to judge by, so accept any version that is not newer
         return member.is_cron_job and not cron_jobs.is_higher_version(member.get_image(), primary.get_image(release))
-    is_newer = primary.history.index(own_release) > primary.history.index(release)
-    if is_newer or group_matching.shares_repository(primary, member):
+    is_newer = primary.history.index(member_release) > primary.history.index(release)
+    if is_newer:
         return False
+    if group_matching.shares_repository(primary, member):  # images in one repository are always built together
+        return False
+    # Some pipelines deploy only the images that changed. Assume so if this workload has skipped a release before.
     return _has_skipped_release(primary, member)
 
 
 def _has_skipped_release(primary: Member, member: Member) -> bool:
-    """Return True if the member has ever skipped a version that the primary workload ran.
-
-    Versions from before the member's first one do not count, and neither does the primary's latest.
-    """
-    deployed_versions = set()
+    """Return True if, since its first release, `member` has skipped a past version of the primary workload."""
+    member_versions = set()
     for revision in (None, *member.history):  # None stands for the current spec
         if release := group_matching.find_release(primary, member, revision):
-            deployed_versions.add(primary.get_version(release))
+            member_versions.add(primary.get_version(release))
 
-    versions = list(dict.fromkeys(primary.get_version(revision) for revision in primary.history))  # oldest first
-    first_index = min(versions.index(version) for version in deployed_versions)
-    return any(version not in deployed_versions for version in versions[first_index:-1])
+    primary_versions = list(
+        dict.fromkeys(primary.get_version(revision) for revision in primary.history)
+    )  # oldest first
+    first_shared_index = min(primary_versions.index(version) for version in member_versions)
+    past_versions = primary_versions[first_shared_index:-1]  # excludes the latest
+    return any(version not in member_versions for version in past_versions)
 
 
 def _build_incomplete_release(primary: Member, release: Revision, deviations: Sequence[Deviation]) -> HostedDeployment:
