@@ -78,8 +78,7 @@ def get_unprobed_environments() -> QuerySet[Environment]:
 def run_due_probes() -> int:
     """Send a round of probe requests to every environment that is due, and return the number of rounds stored.
 
-    Each worker should call this every two seconds in a dedicated thread. It returns when all started rounds have
-    finished. Probes that are due by then wait for the next call, because fewer, larger batches are cheaper.
+    Each worker calls this every two seconds in a dedicated thread. It returns once all started rounds have finished.
     """
     in_flight: list[PendingRound] = []
     stored_count = 0
@@ -98,6 +97,7 @@ def run_due_probes() -> int:
             in_flight = [pending for pending in in_flight if pending not in finished]
             stored_rounds = _store_rounds(finished)
             stored_count += len(stored_rounds)
+            # Leave probes that have just become due to the next call, because fewer, larger batches are cheaper.
             if not in_flight and not has_backlog:
                 return stored_count
 
@@ -130,8 +130,8 @@ def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
     The next run is one interval after the previous due time. A probe that is running late waits at least half an
     interval from now, so that it does not catch up in a burst.
     """
-    unlocked = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
-    claimed_ids = list(unlocked.order_by("next_at").values_list("environment_id", flat=True)[:limit])
+    due_probes = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
+    claimed_ids = list(due_probes.order_by("next_at").values_list("environment_id", flat=True)[:limit])
     if claimed_ids:
         with connection.cursor() as cursor:
             cursor.execute(

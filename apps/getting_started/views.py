@@ -72,7 +72,7 @@ def discover_resources(request: Request) -> HttpResponse:
         form.discover()
     if request.headers.get("HX-Request") == "true":
         return render(request, "getting_started/_resources.html", {"form": form, "role": role})
-    # A full page load does not refill secret fields.
+    # A full page load empties the secret fields, so ask for them again. A runner-based provider needs none.
     if form.resources and not form.needs_runner:
         messages.info(
             request,
@@ -93,7 +93,7 @@ def create_connection(request: Request) -> HttpResponse:
 
     role = _parse_role(request)
     form = _build_form(request, role, request.POST)
-    choice = form.get_choice() if form.is_valid() else None
+    choice = form.get_choice() if form.is_valid() else None  # the selected resource
     if choice:
         connect_for_role = partial(provisioning.connect_for_role, role=role)
         connect = provisioning.connect_production if role == "hosting" else connect_for_role

@@ -43,24 +43,27 @@ def get_case_ordering(metric: Metric) -> str:
     return "-declared_at" if METRIC_SOURCES[metric.name].get_rows is select_incidents else "-approved_at"
 
 
-def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
-    """Convert an incident or rollback from `aggregation.select_cases` into one sample of a metric.
+def _get_case_url(row: Incident | Rollback) -> str:
+    """Return the URL of an incident or rollback. A rollback in a group links to the group."""
+    if not isinstance(row, Rollback):
+        return row.get_absolute_url()
+    if row.group:
+        return row.group.get_absolute_url()
+    return reverse("rollbacks:detail", args=[row.pk])
 
-    For a ratio, `row.good` says whether the row is in the numerator, even if the ratio counts bad outcomes. For other
-    metrics, `row.took` is the measured value: a duration or a percentage.
+
+def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
+    """Convert an incident or rollback into one sample of a metric.
+
+    `aggregation.select_cases` annotates the row with `good` for a ratio, or with the measured value as `took`.
     """
     run = row if isinstance(row, Rollback) else None
     incident = run.incident if run else row
-    if run and run.group:
-        url = run.group.get_absolute_url()
-    elif run:
-        url = reverse("rollbacks:detail", args=[run.pk])
-    else:
-        url = incident.get_absolute_url()
+    url = _get_case_url(row)
 
     minutes = None
     if metric.is_ratio:
-        is_in_numerator = row.good
+        is_in_numerator = row.good  # despite the name, the numerator may count bad outcomes
         # Being in the numerator is desirable exactly when a higher ratio is better.
         meets_target = is_in_numerator == metric.higher_is_better
         if run:

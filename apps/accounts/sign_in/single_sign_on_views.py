@@ -154,7 +154,7 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
         reauthentication.store_sso_auth_time(request, auth_time)
     cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication
     if cannot_reauthenticate or single_sign_on.is_recently_linked(request.user):
-        # These users, and those new to SSO, may briefly enrol a first MFA factor without reauthenticating.
+        # Adding a first MFA factor normally needs reauthentication. Let this sign-in stand in for it, briefly.
         reauthentication.store_sso_identification(request)
     if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
         messages.info(

@@ -86,13 +86,17 @@ class SourceSamples:
         """
         label = "Public URL" if self.source == PUBLIC_URL_SOURCE else f"{self.source.capitalize()} connection"
         finding = self._find_status()
-        figures = " ".join(filter(None, self._describe_figures(finding.status)))
-        text = f"{figures} {finding.explanation}".strip()
-        labelled_figures = f"{label}: {figures}" if figures else ""
-        return Assessment(finding.status, figures=labelled_figures, text=f"{label}: {text}")
+        measurements = " ".join(filter(None, self._describe_figures(finding.status)))
+        measurements_and_reason = f"{measurements} {finding.explanation}".strip()
+        return Assessment(
+            finding.status,
+            figures=f"{label}: {measurements}" if measurements else "",
+            text=f"{label}: {measurements_and_reason}",
+        )
 
     def _find_status(self) -> Finding:
         """Return the first finding that applies: unusable samples, a regression, doubt, too little data, or a pass."""
+        # If half of the samples saw another version being served, they say nothing about this release.
         if self._count_problems(SampleProblem.OTHER_VERSION) >= len(self.samples) / 2:
             return Finding(Status.OTHER_VERSION, self._describe_problem(SampleProblem.OTHER_VERSION))
         if self._may_reject_every_release() and self.errors.percent > self.threshold_percent:
@@ -113,16 +117,17 @@ class SourceSamples:
             return Finding(Status.IN_DOUBT, "Latency is higher, but there are too few samples to be sure.")
         if not self._covers_window():
             return self._assess_gaps()
-        if self.error_comparison.outcome is not Outcome.NO_REGRESSION:
+        if self.error_comparison.outcome is not Outcome.NO_REGRESSION:  # a regression is neither proven nor ruled out
             return Finding(Status.NO_EVIDENCE, "Too few requests to judge the error rate.")
         return Finding(Status.PASSED)
 
     def _assess_gaps(self) -> Finding:
         """Explain why the usable samples do not cover the window."""
         if self._count_problems(SampleProblem.SOURCE_ERROR):
-            # NO_EVIDENCE lets another source pass the release, whereas IN_DOUBT prevents a pass. A monitoring
-            # connection measures real traffic, so probes of the public URL cannot make up for its failure.
-            status = Status.NO_EVIDENCE if self.source == PUBLIC_URL_SOURCE else Status.IN_DOUBT
+            if self.source == PUBLIC_URL_SOURCE:
+                status = Status.NO_EVIDENCE  # another source may still pass the release
+            else:
+                status = Status.IN_DOUBT  # prevents a pass: URL probes cannot replace a monitor of real traffic
             return Finding(status, self._describe_problem(SampleProblem.SOURCE_ERROR))
         if self._count_problems(SampleProblem.NO_DATA):
             return Finding(Status.NO_EVIDENCE, self._describe_problem(SampleProblem.NO_DATA))
@@ -163,8 +168,9 @@ class SourceSamples:
         """The comparison of error events per minute with the baseline."""
         baseline_rates = _list_error_event_rates(self.baseline)
         usual_rate = median(baseline_rates) if baseline_rates else 0.0
-        # A regression must reach MIN_ERROR_EVENT_RATIO times the usual rate, and add a minimum number of events.
-        min_increase = max(MIN_ERROR_EVENT_INCREASE, (MIN_ERROR_EVENT_RATIO - 1) * usual_rate)
+        # A regression must multiply the usual rate by MIN_ERROR_EVENT_RATIO, and also exceed an absolute minimum.
+        proportional_increase = (MIN_ERROR_EVENT_RATIO - 1) * usual_rate
+        min_increase = max(MIN_ERROR_EVENT_INCREASE, proportional_increase)
         observed_rates = _list_error_event_rates(self.measurements)
         return statistics.compare_series(
             observed_rates, baseline_rates, min_increase=min_increase, progress=self.progress
@@ -174,11 +180,14 @@ class SourceSamples:
         return bool(self.baseline) and self.window.start - self.baseline[-1].measured_at <= MAX_RECENT_BASELINE_AGE
 
     def _has_error_regression(self) -> bool:
-        """Return True if the error rate has regressed. Before the window ends, errors must be lasting and ongoing."""
+        """Return True if the error rate has regressed."""
         if self.error_comparison.outcome is not Outcome.REGRESSION:
             return False
-        if self.progress >= statistics.FINAL:
+        has_window_ended = self.progress >= statistics.FINAL
+        if has_window_ended:
             return True
+
+        # To fail a release early, the errors must be ongoing and have lasted for some time.
         failing = [sample for sample in self.measurements if count_errors([sample]).percent > self.threshold_percent]
         is_still_failing = bool(failing) and failing[-1] is self.measurements[-1]
         if not is_still_failing:
@@ -233,7 +242,8 @@ class SourceSamples:
         if not errors.requests:
             return ""
         notes = [f"{errors.percent:.3g}%", f"threshold {self.threshold_percent:g}%"]
-        if status is Status.PASSED and self.progress >= statistics.FINAL:
+        has_window_ended = self.progress >= statistics.FINAL
+        if status is Status.PASSED and has_window_ended:
             notes.append(f"at most {statistics.compute_upper_bound_percent(errors):.2g}% at 95% confidence")
         if baseline := self.baseline_errors:
             notes.append(f"{baseline.failures:,} of {baseline.requests:,} with {self.baseline_version}")

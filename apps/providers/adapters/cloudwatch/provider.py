@@ -136,6 +136,7 @@ def _check_permission(
 
 
 def _check_metrics(access: ConnectionConfig) -> Finding:
+    """Check that metrics can be read, and that the configured resource has recently received requests."""
     window = client.build_window(LOOKBACK_MINUTES)
     if not access.settings.get("dimensions"):
         # Any query tests the permission. Its result is irrelevant.

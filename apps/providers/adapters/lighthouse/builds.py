@@ -39,10 +39,11 @@ def measure_change(access: ConnectionConfig, params: Mapping[str, Any]) -> Measu
     project = fetch_project(access)
     build, run_at = _get_latest_build(access, project, params["window_minutes"])
     baseline = _get_baseline_build(access, project, build, str(params.get("baseline") or ""))
-    current_scores = _select_page_scores(fetch_scores(access, project["id"], build, params["category"]), params, build)
-    baseline_scores = _select_page_scores(
-        fetch_scores(access, project["id"], baseline, params["category"]), params, baseline
-    )
+    category = params["category"]
+    all_current_scores = fetch_scores(access, project["id"], build, category)
+    current_scores = _select_page_scores(all_current_scores, params, build)
+    all_baseline_scores = fetch_scores(access, project["id"], baseline, category)
+    baseline_scores = _select_page_scores(all_baseline_scores, params, baseline)
     common_urls = current_scores.keys() & baseline_scores.keys()
     if not common_urls:
         raise ProviderError(

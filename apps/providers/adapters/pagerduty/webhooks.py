@@ -25,10 +25,10 @@ class PagerDutyHook(WebhookScheme):
     """V3 webhook events. Delivery order is not guaranteed; `occurred_at` orders them."""
 
     def completed(self, payload: Mapping[str, Any], access: Callable[[], ConnectionConfig]) -> Mapping[str, object]:
-        """Return the payload, marked with the portal's client name if the portal itself triggered the incident.
+        """Add the portal's client name to the webhook payload if the portal itself opened this PagerDuty incident.
 
-        The mark stops the portal from treating its own page as a new alert.
-        If the lookup fails, the incident is treated as external: a duplicate page is better than a missed one.
+        Such payloads are ignored later, so that they raise no new alert. If the lookup fails, the payload is left
+        unchanged, because a duplicate alert is better than a missed one.
         """
         event_type = clean_text(get_at_path(payload, ("event", "event_type")))
         incident_id = clean_text(get_at_path(payload, ("event", "data", "id")))

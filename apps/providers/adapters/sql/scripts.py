@@ -122,14 +122,15 @@ def list_called_functions(query: str) -> list[str]:
     Raises InvalidScriptError for an identifier written as U&"...", whose escapes could disguise a function's name.
     """
     names = []
-    previous_name = ""  # empty unless the previous token is an identifier or "&"
+    # The previous token if it is an identifier or the "&" of U&"...", otherwise empty.
+    previous_name = ""
     previous_end = -1
     for kind, lexeme, position in tokenize(query):
         if kind == "comment":
             continue
         is_quoted_identifier = kind == "name"
-        follows_ampersand = previous_name == "&" and position == previous_end
-        if is_quoted_identifier and follows_ampersand:
+        directly_follows_ampersand = previous_name == "&" and position == previous_end
+        if is_quoted_identifier and directly_follows_ampersand:
             raise InvalidScriptError("Unicode-escaped identifiers (U&) are not allowed in queries.")
         if lexeme == "(" and previous_name:
             names.append(previous_name)
