@@ -91,7 +91,7 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
 
 
 def _parse_common_fields(fields: FieldReader) -> Step:
-    """Parse the fields that all kinds of step have. Several `Step` attributes keep their YAML field's former name."""
+    """Parse the fields that all kinds of step have. Some YAML keys were renamed, so they differ from the attributes."""
     default_on_failure = OnFailure.HALT
     if "use" in fields.nodes:
         connection_role, _, _action = str(fields.nodes["use"].value).partition(".")

@@ -34,8 +34,8 @@ def list_ambient_credentials(connection: Connection) -> tuple[Account, ...]:
         identities = provider.list_ambient_credentials(access)
         urls = provider.list_runner_token_urls(access) if runner else ()
     except Exception:
-        # User input can break an adapter. Approval rules depend on this result, so assume the worst: a credential that
-        # the provider's other connections may share.
+        # Invalid settings can crash an adapter. Approval rules depend on this result, so fail safe: report a generic
+        # credential, as if it were shared with the provider's other connections.
         logger.exception("Could not determine the credentials of connection %s; assuming shared ones.", connection.pk)
         identities = (Account.from_names(f"{provider.name} credential"),)
         urls = (connection.base_url,)
@@ -51,12 +51,7 @@ def _list_runner_tokens(runner: Runner, urls: Sequence[str]) -> list[Account]:
     """
     if runner.last_seen_at is None:  # its configuration is not reported yet, so assume that it has a token
         return [Account.from_names(RUNNER_CREDENTIAL_KIND, table=str(runner.pk))]
-    endpoints = []
-    for url in urls:
-        origin = "/".join(url.split("/")[:3]).lower()  # scheme://host:port
-        with suppress(InvalidMessageError):  # an invalid URL is never sent to the runner
-            endpoints.append(str(parse_url(origin).endpoint))
-
+    endpoints = _parse_endpoints(urls)
     tokens = []
     http_tables = runner.inventory.get(JobKind.HTTP, {})
     for name, table in sorted(http_tables.items()):
@@ -66,3 +61,13 @@ def _list_runner_tokens(runner: Runner, urls: Sequence[str]) -> list[Account]:
         if any(endpoint in hosts for endpoint in endpoints):
             tokens.append(Account.from_names(RUNNER_CREDENTIAL_KIND, table=f"{runner.pk} {name}"))
     return tokens
+
+
+def _parse_endpoints(urls: Sequence[str]) -> list[str]:
+    """Return the endpoint of each valid URL, in the form that a runner's host lists use."""
+    endpoints = []
+    for url in urls:
+        origin = "/".join(url.split("/")[:3]).lower()  # scheme://host:port
+        with suppress(InvalidMessageError):  # an invalid URL is never sent to the runner
+            endpoints.append(str(parse_url(origin).endpoint))
+    return endpoints

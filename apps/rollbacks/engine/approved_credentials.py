@@ -21,7 +21,7 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
         return decision
     try:
         guarded_decision = _guard_replaced_credentials(leased_run, decision)
-        leased_run.get_access(planned_step)  # raises if the credentials are withheld
+        leased_run.get_access(planned_step)  # only to check: raises if they were entered for another destination
     except CredentialsWithheldError as error:
         # An optional step that has sent nothing can simply fail, so that the run continues without an operator.
         has_sent = any(attempt.position == decision.position for attempt in leased_run.attempts)
@@ -32,10 +32,9 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
 
 
 def _guard_replaced_credentials(leased_run: LeasedRun, decision: Decision) -> Decision:
-    """Return the decision, or `AskOperator` if the step's credentials were replaced after planning.
+    """Return the decision, or `AskOperator` if it would use credentials that were replaced after planning.
 
-    Notification-only steps use the new credentials. Credentials that this worker already decrypted while they were
-    approved remain valid for it.
+    Sending a notification and verifying an action may use the new credentials without asking.
     """
     if not isinstance(decision, Send | Undo | Verify):
         return decision
@@ -48,11 +47,12 @@ def _guard_replaced_credentials(leased_run: LeasedRun, decision: Decision) -> De
     if isinstance(decision, Verify) and planned_step.kind != "check":  # verifying an action is read-only
         return decision
     try:
-        leased_run.require_approved_access(planned_step)
+        leased_run.require_approved_access(planned_step)  # passes if this worker still holds the approved credentials
     except CredentialsReplacedError as error:
         replacement = find_replacement(leased_run.rollback, decision.position)
         if replacement:
             return AskOperator(decision.position, replacement.operator_message)
-        reason = f"The credentials for “{error}” were replaced. No request was sent with the new credentials."
+        connection_name = str(error)
+        reason = f"The credentials for “{connection_name}” were replaced. No request was sent with the new credentials."
         return AskOperator(decision.position, reason)
     return decision

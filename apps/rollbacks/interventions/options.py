@@ -91,12 +91,12 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
         choices = _list_automated_step_options(rollback, step, denial_reason)
 
     if rollback.state == RollbackState.NEEDS_OPERATOR:
-        replacement = find_replacement(rollback, step.position)
+        replacement = find_replacement(rollback, step.position)  # set if the step's credentials were replaced
         if replacement:  # accepting the new credentials takes the place of a plain retry
             choices = [choice for choice in choices if choice.name != "retry"]
             choices.insert(0, _build_credentials_option(rollback, step, person, replacement))
     choices.append(_build_cancel_option(rollback, step, denial_reason))
-    return sorted(choices, key=lambda choice: bool(choice.why_not))
+    return sorted(choices, key=lambda choice: bool(choice.why_not))  # only a disabled option has a `why_not`
 
 
 def _get_denial_reason(rollback: Rollback, step: Step, person: Person | None) -> str:
@@ -104,7 +104,8 @@ def _get_denial_reason(rollback: Rollback, step: Step, person: Person | None) ->
     permission = permissions.may_operate(person, rollback) if person else ALLOWED
     if not permission and permission.reason:
         return permission.reason
-    if needs_decision(rollback, step) or is_in_hold_period(rollback, step):  # a check's hold period can be skipped
+    # In its hold period, a check has passed and must keep passing for a while. An operator may skip that wait.
+    if needs_decision(rollback, step) or is_in_hold_period(rollback, step):
         return ""
     return f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
 
@@ -310,7 +311,14 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
     label = "Retry undo" if is_next_to_undo(rollback, step) else "Resume"
     choices = [
         StepOption(
-            "retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label, is_suggested=True
+            name="retry",
+            title=title,
+            text=text,
+            who="No approval needed",
+            why_not=denial_reason,
+            icon="play",
+            short_title=label,
+            is_suggested=True,
         )
     ]
     if step.state == StepState.PENDING and step.kind != "gate":  # an approval step cannot be skipped
@@ -380,38 +388,53 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
 
 def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> str:
     """Describe what cancelling the run would mean for its steps: which stay done, finish first or never run."""
+    running = _find_running_positions(steps, summary)
+    clauses = []
+    if aborted := [step["position"] for step in steps if step.get("ends")]:  # running calls that can be interrupted
+        clauses.append(f"{_format_steps(aborted)} will be aborted")
+    elif running:
+        clauses.append(f"{_format_steps(sorted(running))} will finish first")
+    clauses += _describe_attempted_steps(summary, running)
+    clauses += _describe_remaining_steps(steps, summary, running)
+    if not clauses:
+        return "no further requests will be sent."
+    return ", ".join(clauses) + "."
+
+
+def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> set[int]:
     # A manual step ends immediately on cancellation, so it never counts as running.
     automated_steps = [step for step in steps if not step.get("by_hand")]
     running = {step["position"] for step in automated_steps if step["state"] in STEP_IN_PROGRESS_STATES}
     running.update(request.position for request in summary.in_flight)
-    aborted = [step["position"] for step in steps if step.get("ends")]  # running calls that can be interrupted
+    return running
 
-    # The other steps keep the outcome that they have now.
+
+def _describe_attempted_steps(summary: EffectSummary, running: set[int]) -> list[str]:
+    """Describe what cancelling means for the steps that were attempted and are no longer running."""
     done = [position for position in summary.applied if position not in running]
     unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in running]
-
-    # A cleanup step turns off what an earlier step turned on, even if the run is cancelled.
-    cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
-    will_run = running.union(cleanup_toggles)
-    abandoned = [position for position in summary.not_applied if position not in will_run]
-
     clauses = []
-    if aborted:
-        clauses.append(f"{_format_steps(aborted)} will be aborted")
-    elif running:
-        clauses.append(f"{_format_steps(sorted(running))} will finish first")
     if done:
         clauses.append(f"{_format_steps(done)} will not be undone")
     if unclear:
         clauses.append(f"the outcome of {_format_steps(sorted(unclear))} will remain unknown")
+    return clauses
+
+
+def _describe_remaining_steps(
+    steps: Sequence[Mapping[str, Any]], summary: EffectSummary, running: set[int]
+) -> list[str]:
+    """Describe what cancelling means for the steps ahead: only cleanup, such as ending maintenance mode, still runs."""
+    cleanup_by_position = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
+    will_run = running.union(cleanup_by_position.keys())
+    abandoned = [position for position in summary.not_applied if position not in will_run]
+    clauses = []
     if abandoned:
         clauses.append(f"{_format_steps(abandoned)} will not run")
-    for position, name in cleanup_toggles.items():
+    for position, setting_name in cleanup_by_position.items():
         if position not in running:
-            clauses.append(f"step {position} will still disable “{name}”")
-    if not clauses:
-        return "no further requests will be sent."
-    return ", ".join(clauses) + "."
+            clauses.append(f"step {position} will still disable “{setting_name}”")
+    return clauses
 
 
 def _format_steps(positions: list[int]) -> str:

@@ -42,10 +42,10 @@ def build_condition_facts(
     reverted_migrations: Sequence[AppliedMigration] | None = None,
     reverted: RevertedChanges | None = None,
 ) -> dict[str, object]:
-    """Return the facts that step conditions can test. "release" is the one that is live before the run.
+    """Return the values that a step's `only_if` condition can test, by name.
 
-    Once the target is known, `reverted_migrations` covers every release being reverted, and `reverted` holds their
-    other changes.
+    The `release.*` values describe the live release. A rollback can revert several releases, so a caller that knows the
+    target passes their combined migrations as `reverted_migrations` and their other changes as `reverted`.
     """
     reverted = reverted or get_reverted_changes(live)
     migrations = live.migrations if live else []
@@ -140,11 +140,11 @@ def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) ->
     Cleanup steps are omitted if nothing turns their toggle on. Otherwise, at least one of them is kept.
     """
     omitted = {index for index, step in enumerate(steps) if _list_failed_conditions(step, facts)}
-    toggle_names = {step.turns_on for step in steps if step.turns_on}
-    turned_on = {step.turns_on for index, step in enumerate(steps) if index not in omitted}
-    for toggle_name in toggle_names:
+    all_toggles = {step.turns_on for step in steps if step.turns_on}
+    enabled_toggles = {step.turns_on for index, step in enumerate(steps) if index not in omitted}
+    for toggle_name in all_toggles:
         cleanup_indexes = {index for index, step in enumerate(steps) if step.turns_off == toggle_name}
-        if toggle_name not in turned_on:
+        if toggle_name not in enabled_toggles:
             omitted |= cleanup_indexes
         elif cleanup_indexes.issubset(omitted):  # the toggle would stay on, so ignore the cleanup steps' conditions
             omitted -= cleanup_indexes

@@ -81,20 +81,19 @@ def _select_issue_type(access: ConnectionConfig, key: str) -> object:
         if not dig(candidate, "subtask")
     ]
     types_by_name = {str(dig(candidate, "name")).casefold(): candidate for candidate in issue_types}
-    if configured_name:
-        issue_type = types_by_name.get(configured_name.casefold())
-    else:
-        default_types = [types_by_name[name] for name in DEFAULT_ISSUE_TYPES if name in types_by_name]
-        candidates = default_types or issue_types
-        issue_type = candidates[0] if candidates else None
+    preferred_names = [configured_name.casefold()] if configured_name else DEFAULT_ISSUE_TYPES
+    for name in preferred_names:
+        if types_by_name.get(name) is not None:
+            return types_by_name[name]
+    first_type = issue_types[0] if issue_types else None
+    if not configured_name and first_type is not None:
+        return first_type
 
-    if issue_type is None:
-        names = [sanitise_text(dig(candidate, "name")) for candidate in issue_types]
-        available = ", ".join(names) or "none that this token can create"
-        raise AccessDeniedError(
-            f"Issue type “{sanitise_text(configured_name)}” not found in {key}. Available types: {available}."
-        )
-    return issue_type
+    names = [sanitise_text(dig(candidate, "name")) for candidate in issue_types]
+    available = ", ".join(names) or "none that this token can create"
+    raise AccessDeniedError(
+        f"Issue type “{sanitise_text(configured_name)}” not found in {key}. Available types: {available}."
+    )
 
 
 def _get_createmeta_path(key: str) -> str:
@@ -137,4 +136,5 @@ def resolve_assignee(access: ConnectionConfig, search_term: str) -> dict[str, st
         problem = "Multiple users in the project match" if matches else "No user in the project matches"
         raise AccessDeniedError(f"{problem} “{sanitise_text(search_term)}”.")
     key = "accountId" if is_cloud(access) else "name"
-    return {key: str(dig(matches, 0, key))}
+    (assignee,) = matches
+    return {key: str(dig(assignee, key))}

@@ -48,17 +48,15 @@ class _ResumeStep:
     find_controllers: ControllerFinder
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Show and record what Git would deploy. Refuse if that is known to be what was rolled back."""
+        """Record what Argo CD or Flux would deploy from Git once resumed. Refuse if it is the rolled-back release."""
         plan = self._plan(access)
         if refusals := _list_refusals(plan):
             return ResolvedParameters(refusals=refusals)
-        if not plan.pending:
+        if not plan.pending:  # no controller is left to resume
             return ResolvedParameters(refusals=["No rollback is holding Argo CD or Flux. Use “Roll forward” instead."])
 
-        states = [(target, target.read_git_state(access)) for target in reversed(plan.pending)]
-        # For each controller: whether Git still has the rolled-back revision, or None if that is unknown.
-        verdicts = [target.is_rolled_back_revision(state) for target, state in states]
-        if all(verdict is True for verdict in verdicts):
+        states = [(target, target.read_git_state(access)) for target in reversed(plan.pending)]  # children first
+        if all(target.is_rolled_back_revision(state) for target, state in states):
             target, state = states[0]  # the controller closest to the workload
             message = (
                 f"Git still has what was rolled back: {target.title} would deploy {state.description} again. Merge a "
@@ -67,10 +65,10 @@ class _ResumeStep:
             )
             return ResolvedParameters(refusals=[message])
 
-        notes = [
-            ("warning", f"Git has {state.description} for {target.title}. {_describe_verdict(verdict)}")
-            for (target, state), verdict in zip(states, verdicts, strict=True)
-        ]
+        notes = []
+        for target, state in states:
+            verdict = _describe_verdict(target.is_rolled_back_revision(state))
+            notes.append(("warning", f"Git has {state.description} for {target.title}. {verdict}"))
         notes += [("warning", text) for text in plan.list_warnings()]
         parameters = {GIT_REVISIONS.name: [_format_revision(target, state) for target, state in states]}
         return ResolvedParameters(parameters, notes, risks=_list_risks(states))
@@ -81,7 +79,7 @@ class _ResumeStep:
         now = datetime.now(UTC)
         if unreachable := _describe_unreachable(plan.controllers):
             return Observation(ObservedState.UNREADABLE, " ".join(unreachable))
-        if not plan.pending:
+        if not plan.pending:  # no controller is left to resume
             return Observation(ObservedState.DESIRED, "This connection has no hold on Argo CD or Flux.", as_of=now)
         summary = " ".join(f"{target.title} is held." for target in plan.pending)
         return Observation(ObservedState.OTHER, summary, as_of=now, in_progress=_has_started(plan, call))
@@ -97,18 +95,10 @@ class _ResumeStep:
         if refusals:
             return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
 
-        outermost_depth = max((target.depth for target in plan.pending), default=0)
-        resumed_parents = [
-            target for target in plan.controllers.targets if target.depth > outermost_depth and target.is_active
-        ]
-        for parent in resumed_parents:
-            if not _is_approved(parent, call):  # this step did not resume it, so there is no sync to wait for
-                continue
-            sync = parent.verify_sync(access, attempt.run_started_at)
-            if sync.status is VerificationStatus.VIOLATED:
-                return rejected_outcome(f"{sync.message} The remaining holds stay in place.")
-            if sync.status is VerificationStatus.NOT_YET:
-                return build_wait(sync.message, PARENT_SYNC_DELAY_SECONDS)
+        outermost_depth = max((target.depth for target in plan.pending), default=0)  # 0 is the workload's own
+        blocked_outcome = _check_parents_synced(access, call, attempt, plan, outermost_depth)
+        if blocked_outcome is not None:
+            return blocked_outcome
 
         operations = []
         for target in plan.pending:
@@ -126,7 +116,8 @@ class _ResumeStep:
         """Verify that the controllers have applied Git, and then that the pods are ready. Raises ProviderError."""
         controllers = self.find_controllers(access)
         results = [Verification(VerificationStatus.NOT_YET, text) for text in _describe_unreachable(controllers)]
-        direct_targets = [target for target in controllers.targets if target.depth == 0]  # without their parents
+        # Depth 0 is a controller that manages a workload itself, as opposed to one that manages other controllers.
+        direct_targets = [target for target in controllers.targets if target.depth == 0]
         results += [_verify_target(access, attempt, target) for target in direct_targets]
         if all(result.status is VerificationStatus.SATISFIED for result in results):
             # The workloads are read again, because the sync may have finished after they were read.
@@ -180,21 +171,18 @@ def _describe_verdict(is_rolled_back: bool | None) -> str:
 
 
 def _list_risks(states: GitStates) -> list[str]:
-    """Return the risk that resuming redeploys the rolled-back release, unless a change in Git rules that out.
+    """Warn that resuming may redeploy the rolled-back release, unless a change in Git rules that out.
 
-    `states` pairs each controller with what it would deploy, starting with the one that manages the workload.
+    `states` pairs each GitOps controller with what it would deploy: first the workload's own (depth 0), then its
+    parents. A controller with `other_holders` stays suspended on behalf of other workloads.
     """
-    # A controller stays suspended while other workloads hold it. Depth 0 is the workload's own controller.
-    workload_stays_suspended = any(target.other_holders for target, _ in states if target.depth == 0)
-    for target, state in states:
-        is_known_to_differ = target.is_rolled_back_revision(state) is False
-        if not is_known_to_differ:
-            continue
-        # The change counts if its controller resumes, or if nothing is deployed to the workload yet anyway.
-        if workload_stays_suspended or not target.other_holders:
-            return []
-    innermost, _ = states[0]
-    return [f"{innermost.title} may deploy the rolled-back release again: no change in Git is known to reach it."]
+    changed_in_git = [target for target, state in states if target.is_rolled_back_revision(state) is False]
+    change_will_deploy = any(not target.other_holders for target in changed_in_git)
+    nothing_will_deploy = any(target.other_holders for target, _ in states if target.depth == 0)
+    if changed_in_git and (change_will_deploy or nothing_will_deploy):
+        return []
+    controller, _ = states[0]
+    return [f"{controller.title} may deploy the rolled-back release again: no change in Git is known to reach it."]
 
 
 def _format_revision(target: HoldTarget, state: GitState) -> str:
@@ -221,6 +209,22 @@ def _list_changes_since_approval(plan: HoldPlan, call: ActionCall) -> list[str]:
         for target, state in states
         if _format_revision(target, state) not in approved
     ]
+
+
+def _check_parents_synced(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, plan: HoldPlan, depth: int
+) -> Outcome | None:
+    """Return None if the resumed controllers above `depth` have synced, or else an outcome that waits or gives up."""
+    active_parents = [target for target in plan.controllers.targets if target.depth > depth and target.is_active]
+    for parent in active_parents:
+        if not _is_approved(parent, call):  # this step did not resume it, so there is no sync to wait for
+            continue
+        sync = parent.verify_sync(access, attempt.run_started_at)
+        if sync.status is VerificationStatus.VIOLATED:
+            return rejected_outcome(f"{sync.message} The remaining holds stay in place.")
+        if sync.status is VerificationStatus.NOT_YET:
+            return build_wait(sync.message, PARENT_SYNC_DELAY_SECONDS)
+    return None
 
 
 def _request_sync(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Outcome | None:
