@@ -66,19 +66,16 @@ def build_alert(
 
     `began_at` is when the alert started, and `at` is when the source reported this state. Omit `at` if the source
     resends the same notification while the alert fires; `began_at` is then used instead.
-
-    If the labels show that the monitor itself failed, as with missing data, the title and an extra label say so.
     """
     alert_key = clean_text(key)
     if not alert_key:
         return []
 
-    cleaned_labels = {clean_text(name): clean_text(value) for name, value in labels}
-    non_empty_labels = sorted((name, value) for name, value in cleaned_labels.items() if name and value)
-    valid_labels = dict(non_empty_labels[:MAX_LABELS])
+    all_labels = {clean_text(name): clean_text(value) for name, value in labels}
+    stored_labels = _limit_labels(all_labels)
     title = clean_text(title) or "Untitled alert"
-    if failure := get_monitoring_failure(cleaned_labels):
-        valid_labels[MONITORING_FAILURE_LABEL] = failure
+    if failure := get_monitoring_failure(all_labels):  # the monitor itself failed, for example for lack of data
+        stored_labels[MONITORING_FAILURE_LABEL] = failure
         failure_name = failure.replace("_", " ")
         title = f"Monitoring failure ({failure_name}): {title}"[:MAX_TITLE_LENGTH]
     link = clean_text(url, max_length=500)
@@ -93,13 +90,19 @@ def build_alert(
             key=alert_key,
             title=title,
             fires=fires,
-            labels=valid_labels,
+            labels=stored_labels,
             url=link,
             began_at=started_at,
             at=started_at if is_resent_unchanged else reported_at,
             repeats=is_resent_unchanged,
         )
     ]
+
+
+def _limit_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the first MAX_LABELS non-empty labels, in alphabetical order."""
+    non_empty_labels = sorted((name, value) for name, value in labels.items() if name and value)
+    return dict(non_empty_labels[:MAX_LABELS])
 
 
 def get_monitoring_failure(labels: Mapping[str, str]) -> str:

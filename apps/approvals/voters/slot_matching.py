@@ -37,16 +37,16 @@ def require_other_approver(organisation_id: UUID, requirement: ApprovalRequireme
 def choose_slot(
     voter: Voter, approval_request: ApprovalRequest, candidates: Sequence[SlotAssignment]
 ) -> SlotAssignment | None:
-    """Choose which required vote (slot) the voter casts, so that others can fill the rest. Votes are never moved.
+    """Choose the slot (required vote) for this voter that leaves the fewest other slots impossible to fill.
 
-    Ties prefer the voter's own role over substituting, then the slot with the fewest other eligible people. Runs one
-    query, or none if there is no choice to make.
+    A vote cannot be moved later. Ties prefer the voter's own role over substituting, then the slot with the fewest
+    other eligible people. Runs at most one query.
     """
     if not candidates:
         return None
     first_candidate = candidates[0]
     if all(candidate.slot.roles == first_candidate.slot.roles for candidate in candidates):
-        return first_candidate
+        return first_candidate  # the slots are interchangeable
     eligible_by_slot = _list_other_eligible_people(voter, approval_request)
 
     def cost(candidate: SlotAssignment) -> SlotCost:

@@ -111,10 +111,9 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
 
 
 def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
-    """Return the assignments of `roles` (all roles if empty) that grant the request's permission in its scope.
+    """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request.
 
-    Excludes the requester. If only one vote (slot) is required, it must be independent, so this also excludes the
-    people who triggered the request (`involved`) and suspected duplicate accounts of the requester.
+    The requester never may. A sole approver must also be uninvolved, and not a suspected duplicate of the requester.
     """
     holdings = RoleAssignment.objects.filter(
         organisation_id=approval_request.organisation_id,
@@ -122,7 +121,7 @@ def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str
         person__user__is_active=True,
         role__in=get_roles_with_permission(approval_request),
     )
-    # The subquery is empty unless the request has exactly one slot.
+    # This SQL returns no accounts unless the request needs exactly one vote (has one slot).
     requester_duplicates = RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL
         DUPLICATE_ACCOUNTS_SQL,
         [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from apps.deployments.connection_roles import ROLES
 from apps.playbooks.commands.apply import apply_offer, remove_covered
@@ -67,24 +68,22 @@ class ReplacementGroup:
 
 
 def get_surroundings(steps: Sequence[Step], position: int) -> Surroundings:
-    """Return the neighbours of the manual step at the 1-based `position`, which is about to be automated.
-
-    The new action may take over commands from a neighbour, unless that neighbour is pinned. A neighbour is pinned if it
-    is already automated, restores a database, or has conditions or safeguards of its own.
-    """
+    """Return the neighbours of the manual step at the 1-based `position`, which is about to be automated."""
     index = position - 1
     step = steps[index]
-
-    def describe(other: Step) -> NearbyStep:
-        if not isinstance(other, HumanStep):  # `replaces` has the instructions that it was converted from
-            return NearbyStep(other.name, Script(other.replaces), is_pinned=True)
-        is_pinned = other.restores or not shares_safeguards(step, other)
-        return NearbyStep(other.name, Script(other.instructions), is_pinned=is_pinned)
-
     start = max(0, index - MAX_NEARBY_STEPS)
     stop = index + MAX_NEARBY_STEPS + 1
-    nearby_steps = [describe(other) for other in steps[start:stop]]
+    nearby_steps = [_describe_neighbour(step, neighbour) for neighbour in steps[start:stop]]
     return Surroundings.around(nearby_steps, index - start)
+
+
+def _describe_neighbour(step: Step, neighbour: Step) -> NearbyStep:
+    """Return a neighbour's commands. They are pinned if the action that automates `step` must not take them over."""
+    if not isinstance(neighbour, HumanStep):  # already automated; `replaces` has its original instructions
+        return NearbyStep(neighbour.name, Script(neighbour.replaces), is_pinned=True)
+    restores_database = neighbour.restores
+    is_pinned = restores_database or not shares_safeguards(step, neighbour)
+    return NearbyStep(neighbour.name, Script(neighbour.instructions), is_pinned=is_pinned)
 
 
 def shares_safeguards(step: Step, other: Step) -> bool:
@@ -94,7 +93,7 @@ def shares_safeguards(step: Step, other: Step) -> bool:
     has_own_approvals = other.approvals is not None and other.approvals != step.approvals
     has_own_fallback = other.if_it_fails and other.if_it_fails != step.if_it_fails
     declares_other_data_loss = any(loss not in step.losses for loss in other.losses)
-    toggles_mode = other.turns_on or other.turns_off  # a mode that is turned off again however the run ends
+    toggles_mode = other.turns_on or other.turns_off  # such as a maintenance page, which the run must turn off again
     return not (has_own_approvals or has_own_fallback or declares_other_data_loss or toggles_mode)
 
 
@@ -115,35 +114,47 @@ def list_groups(
 
     Suggestions come first, then connected actions by connection role, then the actions of unconnected providers.
     """
-    # Both are keyed by `use`, which identifies an action as "<connection role>.<action name>".
-    connected: dict[str, Replacement] = {}
-    unconnected: dict[str, Replacement] = {}
-    for use, implementations in get_installed_catalogue().actions_by_use:
-        role, _, _action_name = use.partition(".")
-        available = [candidate for candidate in implementations if (role, candidate.provider) in connections]
-        # The generic HTTP provider can fill every role, so it is listed only where it is connected.
-        specific = [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]
-        if available:
-            provider_names = " or ".join(dict.fromkeys(candidate.name for candidate in available))
-            connected[use] = _build_action(step, use, available[0], note=provider_names)
-        elif specific:
-            unconnected[use] = _build_action(step, use, specific[0], note=f"{ROLES[role]}, not connected")
+    connected, unconnected = _build_action_choices(step, connections)
 
     # Suggested actions move out of their own groups. A rollback is suggested even if it is not connected.
     suggested = list_offers(step, surroundings)  # actions equivalent to commands in the step's instructions
     if ROLLBACK_USE in unconnected:
         suggested.append(unconnected.pop(ROLLBACK_USE))
-    for common_use in COMMON_USES:
-        if common_use in connected:
-            suggested.append(connected.pop(common_use))
+    for action_id in COMMON_USES:  # IDs such as "hosting.restart"
+        if action_id in connected:
+            suggested.append(connected.pop(action_id))
     suggested.append(_build_http_check(step))
 
     groups = [ReplacementGroup("Suggested", suggested)]
     for role, heading in ROLES.items():
-        in_role = [replacement for use, replacement in connected.items() if use.startswith(f"{role}.")]
+        in_role = [replacement for action_id, replacement in connected.items() if action_id.startswith(f"{role}.")]
         groups.append(ReplacementGroup(heading, sorted(in_role, key=lambda replacement: replacement.title)))
     groups.append(ReplacementGroup("Providers that are not connected", list(unconnected.values())))
     return [group for group in groups if group.replacements]
+
+
+class _ActionChoices(NamedTuple):
+    """Replacements by action ID, split by whether a connected provider implements the action."""
+
+    connected: dict[str, Replacement]
+    unconnected: dict[str, Replacement]
+
+
+def _build_action_choices(step: HumanStep, connections: Connections) -> _ActionChoices:
+    """Offer each installed action as a replacement for the manual step, titled after its first implementation."""
+    choices = _ActionChoices(connected={}, unconnected={})
+    for action_id, implementations in get_installed_catalogue().actions_by_use:
+        role, _, _action_name = action_id.partition(".")
+        connected = [candidate for candidate in implementations if (role, candidate.provider) in connections]
+        # The generic HTTP provider can fill every role, so it is listed only where it is connected.
+        non_generic = [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]
+        if connected:
+            provider_names = " or ".join(dict.fromkeys(candidate.name for candidate in connected))
+            choices.connected[action_id] = _build_action(step, action_id, connected[0], note=provider_names)
+        elif non_generic:
+            note = f"{ROLES[role]}, not connected"
+            choices.unconnected[action_id] = _build_action(step, action_id, non_generic[0], note=note)
+    return choices
 
 
 def find_replacement(
@@ -198,8 +209,7 @@ def _iter_destructive_actions(steps: Sequence[Mapping[str, object]]) -> Iterator
 def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, object]], *, is_destructive: bool) -> str:
     """Return the warning to show before the manual `step` is replaced by the automated `steps`, or "".
 
-    It states what data can be lost, and which approval rules will no longer apply. `is_destructive` can be true even if
-    the provider catalogue marks none of the actions as destructive; approval rules go by the catalogue.
+    It states what data can be lost, and which approval rules will no longer apply.
     """
     destructive_actions = [candidate.action for candidate in _iter_destructive_actions(steps)]
     sentences = []
@@ -208,6 +218,8 @@ def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, obj
         losses = [action.lost.rstrip(".") for action in destructive_actions if action.lost]
         if losses:
             sentences.append(f"Data loss: {losses[0]}.")
+
+    # Approval rules use the provider catalogue's own risk ratings, whatever `is_destructive` says.
     if step.risk is Risk.DESTRUCTIVE and not destructive_actions:
         sentences.append(
             "The action is not marked as destructive, so approval rules for destructive steps will not cover it."

@@ -79,10 +79,10 @@ def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
     repository_path = get_repository_path(access)
     installation_response = API.read(jwt_access, f"{repository_path}/installation")
     _, _, repository_name = repository_path.rpartition("/")
-    body: dict[str, object] = {"repositories": [repository_name]}
+    token_scope: dict[str, object] = {"repositories": [repository_name]}
     if redirect := detect_move(installation_response):  # the repository was renamed or transferred, so use its ID
         installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
-        body = {"repository_ids": [int(redirect.repository_id)]}
+        token_scope = {"repository_ids": [int(redirect.repository_id)]}
     if installation_response.status == 404:
         app_id = sanitise_text(access.settings.get("app_id"))
         full_name = repository_path.removeprefix("/repos/")
@@ -93,8 +93,9 @@ def _request_installation_token(access: ConnectionConfig) -> InstallationToken:
     if not installation_response.ok:
         raise build_read_error(jwt_access, installation_response, "The GitHub App installation")
 
-    path = f"/app/installations/{dig(installation_response.json(), 'id')}/access_tokens"
-    token_response = API.read(jwt_access, path, method="POST", body=body)
+    installation_id = dig(installation_response.json(), "id")
+    path = f"/app/installations/{installation_id}/access_tokens"
+    token_response = API.read(jwt_access, path, method="POST", body=token_scope)
     if not token_response.ok:
         raise build_read_error(jwt_access, token_response, "The GitHub App installation token")
     return _parse_installation_token(token_response.json())

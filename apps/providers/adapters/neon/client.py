@@ -130,22 +130,26 @@ def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Recor
 
 
 def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
-    """Return the branch that replaced this one in a snapshot restore, or the branch itself.
-
-    A branch restored from a snapshot names the original in `restored_as`, but is only a preview until it is finalised.
-    """
+    """Return the branch that replaced this one in a snapshot restore, or the branch itself."""
     for candidate in branches:
-        if dig(candidate, "restored_as") != branch["id"]:
-            continue
-        status = dig(candidate, "restore_status")
-        # "restored" means not finalised yet. In other unfinalised states, such as while Neon detaches a preview, the
-        # sign that nothing has replaced the original is that it is still the default branch.
-        may_be_preview = status == "restored" or dig(branch, "default")
-        if status == "finalized" or not may_be_preview:
+        if _has_replaced(candidate, branch):
             # The replacement may have been replaced too. Leaving it out of the search prevents a cycle.
             other_branches = [other for other in branches if other is not candidate]
             return _resolve_replacement(candidate, other_branches)
     return branch
+
+
+def _has_replaced(candidate: Record, original: Record) -> bool:
+    """Return True if `candidate` was restored from a snapshot and has taken the place of the `original` branch."""
+    if dig(candidate, "restored_as") != original["id"]:
+        return False
+    status = dig(candidate, "restore_status")
+    if status == "finalized":
+        return True
+    if status == "restored":  # only a preview until it is finalised
+        return False
+    # Other statuses are inconclusive. An original that is still the default branch has not been replaced.
+    return not dig(original, "default")
 
 
 def find_branch(branches: list[Record], name_or_id: str) -> Record | None:

@@ -42,8 +42,10 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
     requests = [member.run.approval_request for member in members]
     open_requests = [request for request in requests if request.state == ApprovalState.OPEN]
-    # Each section's value is an approval card, whose "names" maps roles to their labels.
-    role_labels: dict[str, str] = {} if group.approved_at else approval_sections[0].value["names"]
+    role_labels: dict[str, str] = {}
+    if not group.approved_at:
+        approval_card = approval_sections[0].value  # every card has the same role labels
+        role_labels = approval_card["names"]
     return {
         "group": group,
         "incident_url": get_label(group.incident, visibility).url,
@@ -118,7 +120,7 @@ def _list_entries(progress: GroupProgress) -> list[Entry]:
         | Q(subject_kind="rollback", subject_id__in=[str(run.pk) for run in runs])
         | Q(subject_kind="question", subject_id__in=[str(run.approval_request_id) for run in runs])
     )
-    events = Event.objects.for_incident(group.incident_id).filter(is_relevant, seq__isnull=False)
+    events = Event.objects.for_incident(group.incident_id).filter(is_relevant, seq__isnull=False)  # committed ones
     latest_events = events.exclude(kind__in=list_verbose_kinds()).order_by("-seq")[:MAX_EVENTS_READ]
     merged_events = fold_member_events(latest_events, runs)  # one event for similar ones in several environments
     return [build_entry(event) for event in merged_events[:MAX_ENTRIES]]
