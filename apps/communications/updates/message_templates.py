@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.checks.readings import get_current_readings as get_probe_metrics
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment, EnvironmentConnection
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.incidents import affected, scope
 from apps.incidents.health import format_percent
 from apps.incidents.models import Incident
@@ -124,10 +124,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         default_target = find_rollback_target(incident)
         target = default_target.deployment if default_target else None
     base_url = settings.BASE_URL
-    if rollback and rollback.environment_id != incident.environment_id:
-        environment = rollback.environment
-    else:
-        environment = incident.environment
+    environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
 
     variables: dict[str, object] = {
         "incident.title": incident.title,
@@ -156,6 +153,11 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         variables["rollback.requester"] = rollback.requester.name
         variables |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
     return variables
+
+
+def _get_run_environment(incident: Incident, rollback: Rollback) -> Environment:
+    """Return the rollback's environment, reusing the incident's instance if it is the same, which saves a query."""
+    return incident.environment if rollback.environment_id == incident.environment_id else rollback.environment
 
 
 def _get_playbook_variables(definition: Definition) -> dict[str, object]:

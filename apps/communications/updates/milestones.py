@@ -105,7 +105,7 @@ class Milestone:
 def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Milestone]:
     """Return the automatic entries of the incident's status timeline, derived from audit events, oldest first.
 
-    `include_runs` adds the progress of rollback runs and of groups of coordinated runs to the incident's state changes.
+    These are the incident's state changes and, with `include_runs`, the progress of its rollbacks.
     """
     kinds = list(INCIDENT_MILESTONES)
     if include_runs:
@@ -113,22 +113,23 @@ def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Mi
     events = Event.objects.for_incident(incident.pk).filter(kind__in=kinds).order_by("id")
     runs = list(incident.rollbacks.values_list("pk", "kind", "group_id"))
     run_kinds = {str(run_id): kind for run_id, kind, _ in runs}
-    group_ids = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
+    group_id_by_run = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
     event_rows = (EventRow(*values) for values in events.values_list(*EVENT_FIELDS))
 
-    names_by_subject: dict[str, list[str]] = defaultdict(list)  # the milestones so far of each incident, run or group
+    # An event's subject is the incident, a rollback run, or a group of runs that are coordinated in stages.
+    names_by_subject: dict[str, list[str]] = defaultdict(list)
     milestones: list[Milestone] = []
-    for name, subject_id, event in _name_events(event_rows, group_ids):
+    for name, subject_id, event in _name_events(event_rows, group_id_by_run):
         if not _is_milestone(name, event.kind, names_by_subject[subject_id]):
             continue
         names_by_subject[subject_id].append(name)
         run_kind = run_kinds.get(subject_id, "rollback")
         milestone = Milestone(number=len(milestones) + 1, name=name, created_at=event.occurred_at, run_kind=run_kind)
-        if event.stages:  # the number of stages of a coordinated rollback
+        if event.stages:  # only a group's events have a stage count
             milestone = replace(milestone, stage=event.stage, stages=event.stages)
         milestones.append(milestone)
 
-    if incident.resolved_at and incident.resolved_at < incident.declared_at:  # entered after it had ended
+    if incident.resolved_at and incident.resolved_at < incident.declared_at:  # the incident was recorded in retrospect
         return _backdate(milestones, incident.started_at, incident.resolved_at)
     return milestones
 
@@ -150,9 +151,8 @@ def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_r
 def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> Iterator[tuple[str, str, EventRow]]:
     """Translate audit events into status timeline milestones, yielding (milestone name, subject ID, event).
 
-    A group is a coordinated rollback of several runs, and `group_ids` maps each such run to its group. The group's own
-    events stand in for those of its runs. It records none for deployment freezes or failed follow-up checks, so those
-    run events are reported with the group as their subject.
+    `group_ids` maps each run of a multi-environment rollback to its group. Such runs are reported only as a group, so
+    their own events are dropped, except for freezes and failed checks, for which the group has no event.
     """
     frozen_group_ids = set()  # groups that a deployment freeze has blocked since their last own event
     for event in events:
@@ -191,20 +191,20 @@ def _backdate(milestones: list[Milestone], started_at: datetime, resolved_at: da
 
 
 def _is_milestone(name: str, event_kind: str, earlier_names: list[str]) -> bool:
-    """Return True if the candidate milestone `name` is news to readers of the status timeline.
+    """Return whether an event should add the entry `name` to the status timeline, or would tell readers nothing new.
 
-    `earlier_names` are the milestones already shown for the same run or incident, oldest first.
+    `earlier_names` are the entries already shown for the same rollback or incident, oldest first.
     """
     previous_name = earlier_names[-1] if earlier_names else None
     is_repeat = name == previous_name
     was_announced = bool(earlier_names)
     has_started = "started" in earlier_names
     if name == "resumed":
-        # Every step start is a candidate, so report it only after a delay, and not while the run is undoing its steps.
+        # Every step start maps to "resumed". Show it only after a delay, and not while the run is undoing its steps.
         is_running_forward = has_started and "undoing" not in earlier_names
         return previous_name == "delayed" and is_running_forward
     if event_kind == run_events.CANCEL_REQUESTED.name:
-        # A cancel request can be the last event of a queued run. A started run reports its cancellation when it stops.
+        # A queued run may record no further event, so show its cancellation now. A started run's shows when it stops.
         is_waiting_to_start = was_announced and not has_started
         return is_waiting_to_start and not is_repeat
     if event_kind == group_events.CANCELLED.name:

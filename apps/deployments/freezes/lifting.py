@@ -98,7 +98,8 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
     freeze.lifted_at = timezone.now()
     freeze.lifted_by_id = by.pk
     freeze.save(update_fields=["lifted_at", "lifted_by"])
-    if freeze.stops == "rollbacks":
+    if freeze.stops == "rollbacks":  # as opposed to deployments
+        # Update the environments' kill switches, which running rollbacks check before each provider request.
         recompute_switches(get_switches(freeze), freeze.organisation_id)
         sync_blocked_connections(freeze.organisation_id)
     record_event(
@@ -177,14 +178,10 @@ def _require_active(freeze: Freeze) -> None:
 
 
 def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
-    """Return the required approvers: at least one other person who may freeze.
-
-    A freeze of several environments is evaluated against each, so a rule for any of them matches. An environment that
-    shares accounts with production is also evaluated as production.
-    """
+    """Return who must approve lifting the freeze: a second user who may freeze, unless a stricter rule applies."""
     roles = [role.slug for role in list_roles_with_permission(freeze.organisation_id, FREEZE, freeze)]
     requirement = ApprovalRequirement(any_of=sorted(roles), needed=1)
-    # The requester counts as the first of the two users. `floor` lets any stricter rule override this one.
+    # The requester counts as the first of the two users. `floor=True` makes this a minimum that other rules can raise.
     minimum_rule = SubjectPolicy(
         "Two users with the freeze permission", requirement, expires_minutes=LIFT_EXPIRES_MINUTES, floor=True
     )

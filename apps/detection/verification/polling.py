@@ -85,7 +85,7 @@ def _start_observation(deployment: Deployment) -> bool:
 
 
 def _advance_due() -> int:
-    """Claim the due observations, sample their public URLs in parallel, and return how many were stored."""
+    """Run the due health checks of releases under observation, in parallel. Return how many results were stored."""
     now = database_now()
     claimed = _claim(get_due_checks(now), "next_check_at", now + CHECK_LEASE)
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
@@ -108,7 +108,7 @@ def _claim(due: QuerySet[ReleaseObservation], due_field: str, lease_end: datetim
 
 
 def _submit_check(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
-    """Start sampling the public URL in a thread. Without a URL or an open window, the result has no samples."""
+    """Start a health check of the release's public URL in a thread. After its verification window, sample nothing."""
     period = observation.live_period
     window = _get_window_if_serving(observation)
     samplers = []
@@ -118,7 +118,7 @@ def _submit_check(observation: ReleaseObservation, executor: Executor, now: date
 
 
 def _submit_reading(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
-    """Start reading the environment's metrics in a thread. Without a recent window, the result has no samples."""
+    """Start reading the release's metrics in a thread. If its verification window is long over, sample nothing."""
     window = _get_window_if_serving(observation)
     samplers = []
     if window and now < window.end + observations.MAX_METRICS_DELAY:
@@ -140,13 +140,13 @@ def _run_samplers(samplers: Sequence[Callable[[], VerificationSample]]) -> Sampl
 
 
 def _store_check(pending: PendingSamples, now: datetime) -> None:
-    """Store the samples and advance the observation. A failed verdict is deferred until the host has been polled."""
+    """Store a release's health samples and its verdict. Before storing a failure, confirm that it is still live."""
     observation = pending.observation
     verdict = observations.advance(observation, pending.future.result(), now, defer_failure=True)
     if verdict and verdict.state == VerificationState.FAILED:
         # The errors may come from a newer release that the last poll did not see.
         host_polling.poll_now(observation.live_period.environment)
-        observations.advance(observation, [], now)
+        observations.advance(observation, [], now)  # re-evaluate without new samples, and store the verdict
 
 
 def _store_reading(pending: PendingSamples, now: datetime) -> None:

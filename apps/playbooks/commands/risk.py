@@ -155,20 +155,25 @@ def _get_known_level(command: Command) -> int:
     if RESTORE_RE.match(command.text) or _names_data_restore(command):
         return RESTORES
     if command.is_sql or CLIENT_RE.match(command.text):
-        # `command.input` is "< FILE" or the command that is piped in. These commands show what they send.
-        is_literal = command.input.startswith(("echo ", "printf ", "yes"))
-        # The content of a file is unknown, so feeding one to a database client counts as a restore.
-        has_unknown_input = bool(command.input) and not is_literal
-        script = f"{command.text} {command.input}"
-        if has_unknown_input or RESTORE_STATEMENT_RE.search(script):
-            return RESTORES
-        deletions = DELETE_STATEMENT_RE.finditer(script)
-        # The group "keeps_data" matches statements such as DROP INDEX, which delete no rows.
-        levels = [DESTRUCTIVE if deletion["keeps_data"] else LOSES_DATA for deletion in deletions]
-        return max(levels, default=SAFE)
+        return _get_database_command_level(command)
     if DATA_LOSS_RE.match(command.text) or DOWN_MIGRATION_RE.match(command.text):
         return LOSES_DATA
     return DESTRUCTIVE if DESTRUCTIVE_RE.match(command.text) else SAFE
+
+
+def _get_database_command_level(command: Command) -> int:
+    """Return the risk level of an SQL statement, or of a call to a database client such as psql."""
+    stdin_source = command.input  # "< FILE", or the command that is piped in
+    is_stdin_visible = stdin_source.startswith(("echo ", "printf ", "yes"))
+    if stdin_source and not is_stdin_visible:  # unknown input, such as a file, is assumed to be a dump
+        return RESTORES
+    script = f"{command.text} {stdin_source}"
+    if RESTORE_STATEMENT_RE.search(script):
+        return RESTORES
+    deletions = DELETE_STATEMENT_RE.finditer(script)
+    # The group "keeps_data" matches statements such as DROP INDEX, which delete no rows.
+    levels = [DESTRUCTIVE if deletion["keeps_data"] else LOSES_DATA for deletion in deletions]
+    return max(levels, default=SAFE)
 
 
 def _get_possible_level(command: Command) -> int:

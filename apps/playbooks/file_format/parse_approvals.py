@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -51,7 +52,22 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
     all_of = fields.read_slugs("all_of")
     any_of = fields.read_slugs("any_of")
     needed = fields.read_integer("needed", minimum=1, maximum=20)
+    _validate_approvers(fields, any_of, needed)
 
+    rule = replace(
+        defaults,
+        due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
+        expires_minutes=fields.read_integer("expires_minutes", 1, MAX_WAIT_MINUTES) or defaults.expires_minutes,
+        told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,
+        ladder=_parse_escalation_policy(fields) or defaults.ladder,
+    )
+    if "all_of" in fields.nodes or "any_of" in fields.nodes:  # otherwise, the approvers are inherited from `defaults`
+        rule = replace(rule, all_of=all_of, any_of=any_of, needed=needed or 1)
+    return rule
+
+
+def _validate_approvers(fields: FieldReader, any_of: Sequence[str], needed: int | None) -> None:
+    """Report invalid combinations of an approval rule's `all_of`, `any_of` and `needed` fields."""
     has_all_of = "all_of" in fields.nodes
     has_any_of = "any_of" in fields.nodes
     if has_all_of and fields.nodes["all_of"].value is None:
@@ -68,17 +84,6 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         fields.context.report(
             fields.node, f"“needed” is {needed}, which exceeds the number of roles in “any_of” ({len(any_of)})."
         )
-
-    rule = replace(
-        defaults,
-        due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
-        expires_minutes=fields.read_integer("expires_minutes", 1, MAX_WAIT_MINUTES) or defaults.expires_minutes,
-        told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,
-        ladder=_parse_escalation_policy(fields) or defaults.ladder,
-    )
-    if has_all_of or has_any_of:  # otherwise, the approvers are inherited from `defaults`
-        rule = replace(rule, all_of=all_of, any_of=any_of, needed=needed or 1)
-    return rule
 
 
 def _parse_escalation_policy(fields: FieldReader) -> tuple[EscalationLevel, ...]:

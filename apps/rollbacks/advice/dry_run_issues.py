@@ -95,7 +95,8 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
             yield Issue(IssueLevel.BLOCKER, "target_gone", f"{target.version} is no longer available. {reason}")
     blockers = get_approval_blockers(environment, proposal_input.requester, draft.policy_decision, draft.steps)
     for blocker in blockers:
-        if blocker:  # only a warning, because the result depends on who proposes
+        if blocker:  # empty if someone can approve
+            # This is only a warning, because another requester might find an approver.
             yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your proposal. {blocker}")
     yield from iter_finding_issues(draft.findings)
 

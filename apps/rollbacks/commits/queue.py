@@ -72,18 +72,20 @@ def _queue_for_proposal(rollback: Rollback) -> None:
 
 
 def get_proposals_without_comparison() -> QuerySet[Rollback]:
-    """Return the recent proposals for which no comparison is stored or queued."""
+    """Return the recent rollback proposals whose commit comparison is neither stored nor requested yet."""
     comparisons = Comparison.objects.filter(
         service=OuterRef("service"),
         live_commit=Lower(OuterRef("previous__commit")),
         target_commit=Lower(OuterRef("target__commit")),
     )
-    # Filtering by organisation lets Postgres use the index on (organisation, proposed_at).
+    has_repository = Exists(get_repository_links().filter(environment=OuterRef("environment")))
+    is_stored = Exists(comparisons.filter(status=ComparisonStatus.READY))
+    is_requested = Exists(comparisons.filter(requested_at__gte=OuterRef("proposed_at")))
     return Rollback.objects.filter(
-        Exists(get_repository_links().filter(environment=OuterRef("environment"))),
-        ~Exists(comparisons.filter(status=ComparisonStatus.READY)),
-        ~Exists(comparisons.filter(requested_at__gte=OuterRef("proposed_at"))),
-        organisation__in=Organisation.objects.all(),
+        has_repository,
+        ~is_stored,
+        ~is_requested,
+        organisation__in=Organisation.objects.all(),  # lets Postgres use the index on (organisation, proposed_at)
         proposed_at__gt=Now() - MAX_PROPOSAL_AGE,
     )
 

@@ -25,7 +25,7 @@ class ResourceManagerClient(ApiClient):
     def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
         """Return the error message from a response, redacted and truncated, or ""."""
         try:
-            message = dig(response.json(), "Message")
+            message = dig(response.json(), "Message")  # App Service's own error format has capitalised keys
         except InvalidResponseError:
             return ""
         if isinstance(message, str):
@@ -77,7 +77,7 @@ def get_relative_url(access: ConnectionConfig, url: str) -> str:
 def send_read(access: ConnectionConfig, url: str, **request_kwargs: Any) -> Response:
     """Send a read-only request to a relative URL that includes its API version."""
     response = API.read(access, url, base_url=get_base_url(access), **request_kwargs)
-    if response.status == 401:
+    if response.status == 401:  # drop the cached token, so that the next request fetches a new one
         azure.discard_access_token(access, _get_scope(access), authority_url=_get_custom_url(access))
     return response
 

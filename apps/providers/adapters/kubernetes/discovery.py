@@ -42,17 +42,14 @@ def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]
     groups = group_discovery.discover_groups(access, kinds_and_workloads, workload_resources)
     helm_releases = _build_helm_releases(access, workloads, workload_resources)
     resources = [*workload_resources, *helm_releases, *groups]
-    # False sorts first: the configured namespace, then resources with a URL, then Helm releases, then groups.
-    resources.sort(
-        key=lambda resource: (
-            resource.settings["namespace"] != access.settings.get("namespace"),
-            not resource.url,
-            not resource.settings["workload"].startswith(f"{HELM.name}/"),
-            resource not in groups,
-            resource.name,
-            resource.qualifier,
-        )
-    )
+
+    def get_preference(resource: DiscoveredResource) -> list[bool]:
+        is_in_configured_namespace = resource.settings["namespace"] == access.settings.get("namespace")
+        is_helm_release = resource.settings["workload"].startswith(f"{HELM.name}/")
+        return [is_in_configured_namespace, bool(resource.url), is_helm_release, resource in groups]
+
+    resources.sort(key=lambda resource: (resource.name, resource.qualifier))
+    resources.sort(key=get_preference, reverse=True)  # stable, so ties stay in alphabetical order
     return resources[:MAX_DISCOVERED_RESOURCES]
 
 
@@ -63,7 +60,10 @@ def _get_namespace(workload: Mapping[str, object]) -> str:
 def _build_helm_releases(
     access: ConnectionConfig, workloads: Sequence[Mapping[str, object]], resources: Sequence[DiscoveredResource]
 ) -> list[DiscoveredResource]:
-    """Return a resource for each Helm release that owns a workload, with the first public URL among its workloads."""
+    """Return a resource for each Helm release that owns a workload, with the first public URL among its workloads.
+
+    `resources` describes each of the `workloads`, in the same order.
+    """
     urls: dict[tuple[str, str], str] = {}  # by the release's namespace and name
     for workload, resource in zip(workloads, resources, strict=True):
         if name := _get_release_name(workload):

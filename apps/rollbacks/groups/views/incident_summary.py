@@ -19,14 +19,14 @@ from apps.rollbacks.states import RollbackState, StageState
 
 
 def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | None:
-    """Return what the group needs next, from `person`'s point of view, or None."""
+    """Return the next action to recommend to `person` for a multi-environment rollback (a group), or None."""
     group = progress.group
     text = f"{group.reference}, {group.title}. {describe_progress(progress)}"
     step = NextStep(
         title=group.get_state_display(),
         text=text,
         state=group.state,
-        of="rollback",
+        of="rollback",  # with `state`, selects the status indicator
         url=group.get_absolute_url(),
         action="View rollback",
     )
@@ -49,7 +49,7 @@ def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | 
 
 
 def get_forecast(progress: GroupProgress) -> RecoveryForecast | None:
-    """Forecast when the last stage will have been verified."""
+    """Forecast when a multi-environment rollback will be complete. Return None if it ended without success."""
     group = progress.group
     now = timezone.now()
     if group.finished_at and group.state != RollbackState.SUCCEEDED:
