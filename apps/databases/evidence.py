@@ -161,6 +161,21 @@ def _was_read_later(database: Database, other: Database) -> bool:
     return database.read_at is not None and (other.read_at is None or database.read_at > other.read_at)
 
 
+def _load_changes_by_snapshot(
+    database: Database, baselines: Iterable[SchemaBaseline | None]
+) -> dict[UUID, list[SchemaChange]]:
+    """Load the stored differences between each of the baselines' snapshots and the database's present schema."""
+    snapshot_ids: set[UUID] = set()
+    for baseline in baselines:
+        if baseline:
+            snapshot_ids.update(list_snapshot_ids(baseline))
+    comparisons = SchemaComparison.objects.filter(present=database.snapshot_id, earlier__in=snapshot_ids)
+    changes_by_snapshot = {}
+    for comparison in comparisons:
+        changes_by_snapshot[comparison.earlier_id] = [parse_change(record) for record in comparison.changes]
+    return changes_by_snapshot
+
+
 def _compare_targets(
     database: Database, targets: Sequence[Deployment], replaced: Deployment
 ) -> dict[UUID, DatabaseChanges]:
@@ -173,15 +188,7 @@ def _compare_targets(
     stored = SchemaBaseline.objects.filter(environment=replaced.environment_id, database_key=database.key)
     baselines = list(stored.select_related("live_period__deployment").order_by("taken_at"))
     baselines_by_target = {target.pk: _select_baseline(baselines, target) for target in targets}
-
-    earlier_ids: set[UUID] = set()
-    for baseline in baselines_by_target.values():
-        if baseline:
-            earlier_ids.update(list_snapshot_ids(baseline))
-    comparisons = SchemaComparison.objects.filter(present=database.snapshot_id, earlier__in=earlier_ids)
-    changes_by_snapshot = {}
-    for comparison in comparisons:
-        changes_by_snapshot[comparison.earlier_id] = [parse_change(record) for record in comparison.changes]
+    changes_by_snapshot = _load_changes_by_snapshot(database, baselines_by_target.values())
 
     is_current = _is_current(database.read_at, baselines, replaced)
     return {
@@ -197,13 +204,17 @@ def _select_baseline(baselines: Iterable[SchemaBaseline], target: Deployment) ->
 
 
 def _is_current(read_at: datetime, baselines: Iterable[SchemaBaseline], replaced: Deployment) -> bool:
-    """Return True if the schema read at `read_at` is recent enough to include the latest release's migrations."""
+    """Return True if the schema read at `read_at` is recent enough to include the latest release's migrations.
+
+    A baseline is the schema that was recorded while a release was live. `replaced` is the release to roll back from.
+    """
     live_baseline = next((baseline for baseline in baselines if baseline.live_period.ended_at is None), None)
     if live_baseline is None or read_at < live_baseline.taken_at:
         return False
-    # `replaced` is the release to roll back from. If its rollout is stuck, it is not live but may have migrated.
-    is_replaced_live = live_baseline.live_period.deployment_id == replaced.pk
-    return is_replaced_live or read_at >= replaced.created_at
+    if live_baseline.live_period.deployment_id == replaced.pk:
+        return True
+    # A release whose rollout is stuck is not live, but may already have run its migrations.
+    return read_at >= replaced.created_at
 
 
 def _compare_baseline(
@@ -216,10 +227,11 @@ def _compare_baseline(
     """Return the changes since a release's recorded schema (`baseline`), and why they may be incomplete (`gap`)."""
     if baseline is None:
         return DatabaseChanges(gap=Gap.NO_BASELINE)
-    # A baseline can have a second snapshot, taken just after go-live. Both are compared, unless the database is back
-    # at the first.
-    is_reverted = baseline.snapshot_id == database.snapshot_id
-    snapshot_ids = [baseline.snapshot_id] if is_reverted else list_snapshot_ids(baseline)
+    if baseline.snapshot_id == database.snapshot_id:  # the schema is exactly as it was recorded
+        snapshot_ids = [baseline.snapshot_id]
+    else:
+        # If the schema changed just after the release went live, either version may be its own, so compare both.
+        snapshot_ids = list_snapshot_ids(baseline)
     changes = [change for snapshot_id in snapshot_ids for change in changes_by_snapshot.get(snapshot_id, ())]
     has_all_comparisons = all(snapshot_id in changes_by_snapshot for snapshot_id in snapshot_ids)
     if not is_current or not has_all_comparisons:

@@ -227,7 +227,8 @@ def _stream_with_reconnect(
                 raise
             target.incident = portal.get(f"/incidents/{incident_id}")  # get() follows the merge
         except UnavailableError as error:
-            if was_disconnected:  # streams end routinely; the first retry is immediate
+            # Streams end routinely, so report the error and back off only if the previous attempt also failed.
+            if was_disconnected:
                 yield error
                 time.sleep(delay)
                 delay = min(2 * delay, MAX_RECONNECT_SECONDS)

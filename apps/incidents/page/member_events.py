@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from typing import Protocol
@@ -60,6 +60,31 @@ class FoldDetails(EventDetails):
     version: str | None = None
 
 
+def _batch_similar_events(
+    events: Iterable[Event], runs_by_id: Mapping[str, GroupMember], joint_ids: Mapping[str, UUID | None]
+) -> list[list[Event]]:
+    """Split the events into batches that can each be shown as one timeline entry.
+
+    An event's subject may be a run in a rollback group (`runs_by_id`) or a request in a joint approval (`joint_ids`).
+    """
+    batches: list[list[Event]] = []
+    open_batch_by_key: dict[Hashable, list[Event]] = {}
+    for event in events:
+        run = runs_by_id.get(event.subject_id)
+        parent_id = run.group_id if run else joint_ids.get(event.subject_id)
+        if parent_id and event.kind in OMITTED_KINDS:  # shown by the parent's own event, or on the run's page
+            continue
+        key = _get_fold_key(event, run, parent_id)
+        batch = open_batch_by_key.get(key) if key else None  # an event without a key is never combined
+        # A second event about the same subject is a recurrence, so it starts a new batch.
+        if batch is None or any(other.subject_id == event.subject_id for other in batch):
+            batch = []
+            batches.append(batch)
+            open_batch_by_key[key] = batch
+        batch.append(event)
+    return batches
+
+
 def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMember]) -> list[Event]:
     """Collapse similar timeline events from a multi-environment rollback into one event each, latest first.
 
@@ -76,25 +101,8 @@ def fold_member_events(latest_events: Iterable[Event], members: Sequence[GroupMe
         joint_ids[str(request_id)] = joint_id
         joint_titles[str(request_id)] = joint_title
 
-    folds: list[list[Event]] = []  # a fold is a list of similar events that are shown as one
-    latest_fold_by_key: dict[Hashable, list[Event]] = {}
-    for event in _drop_repeated_alerts(latest_events):
-        run = runs_by_id.get(event.subject_id)
-        # The group or joint approval request that the event's subject belongs to, if any.
-        decision_id = run.group_id if run else joint_ids.get(event.subject_id)
-        if decision_id and event.kind in OMITTED_KINDS:
-            continue
-        key = _get_fold_key(event, run, decision_id)
-        fold = latest_fold_by_key.get(key) if key else None  # an event without a key is never collapsed
-        # A second event about the same subject is a recurrence, so it starts a new fold.
-        if fold is None or any(folded.subject_id == event.subject_id for folded in fold):
-            fold = []
-            folds.append(fold)
-            latest_fold_by_key[key] = fold
-        fold.append(event)
-
     summaries = []
-    for similar_events in folds:
+    for similar_events in _batch_similar_events(_drop_repeated_alerts(latest_events), runs_by_id, joint_ids):
         subject_id = similar_events[0].subject_id
         summaries.append(_summarise(similar_events, runs_by_id.get(subject_id), joint_titles.get(subject_id, "")))
     return summaries
@@ -130,27 +138,30 @@ def _get_fold_key(event: Event, run: GroupMember | None, decision_id: UUID | Non
     return None
 
 
+def _describe_extent(event: Event, count: int, run: GroupMember | None, *, has_title: bool) -> str:
+    """Return where `count` similar events happened, such as "shop eu", "and 2 more" or "3 environments", or ""."""
+    is_named_by_title = run is not None and has_title  # the title in a run's event identifies that run
+    if count == 1:
+        if run is None or is_named_by_title:
+            return ""
+        return str(run.environment)
+    text_is_about_one_environment = is_named_by_title or event.kind in FOLDED_SIDE_EFFECT_KINDS
+    return f"and {count - 1} more" if text_is_about_one_environment else f"{count} environments"
+
+
 def _summarise(fold: Sequence[Event], run: GroupMember | None, joint_title: str) -> Event:
     """Return one event to represent the similar events in `fold`, with a suffix such as "(3 environments)".
 
-    `run` is the rollback run that the first event is about, if any. If it is about a jointly decided approval request,
-    `joint_title` is the shared title, which replaces the request's own in the text.
+    `run` is the rollback that the first event is about, if any. `joint_title` is the shared title of approval requests
+    that are decided together.
     """
     event = copy(fold[0])
     title = FoldDetails.parse(event.details).title
     if joint_title and title:
         event.text = event.text.replace(title, joint_title)
 
-    if len(fold) == 1:
-        # Name the environment only for a run's event that has no title to identify it.
-        if run is None or title is not None:
-            return event
-        suffix = str(run.environment)
-    else:
-        # Text that is specific to one run gets "and N more"; text that applies to all gets "N environments".
-        has_run_title = run is not None and title is not None
-        describes_single_member = has_run_title or event.kind in FOLDED_SIDE_EFFECT_KINDS
-        suffix = f"and {len(fold) - 1} more" if describes_single_member else f"{len(fold)} environments"
-    sentence = event.text.rstrip(". ")
-    event.text = f"{sentence} ({suffix})"
+    suffix = _describe_extent(event, len(fold), run, has_title=title is not None)
+    if suffix:
+        sentence = event.text.rstrip(". ")
+        event.text = f"{sentence} ({suffix})"
     return event

@@ -81,12 +81,17 @@ class CoverageChecker:
                 groups[key].append(omission)
         return [self._build_question(group) for group in groups.values()]
 
-    def _find_omissions(self, section: Section) -> Iterator[_Omission]:
-        """Yield what to ask the author about: the whole section, or those of its commands that are in no step."""
+    def _has_answered_question(self, section: Section) -> bool:
+        """Return True if the author answered “Is this part of the rollback?” and no other question replaces it."""
         has_other_question = section.line in self.asked_lines
+        if has_other_question:
+            return False
         has_chosen_role = section.line in self.choices.roles
-        is_answered = has_chosen_role and QuestionKind.SECTION.make_id(section.line) in self.choices.answers
-        if is_answered and not has_other_question:  # the question stays, so that the answer can be changed
+        return has_chosen_role and QuestionKind.SECTION.make_id(section.line) in self.choices.answers
+
+    def _find_omissions(self, section: Section) -> Iterator[_Omission]:
+        """Yield what the import left out of the playbook's steps: the whole section, or some of its commands."""
+        if self._has_answered_question(section):  # keep the question, so that the author can change the answer
             yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
 
         is_guidance = section.role in GUIDANCE_CATEGORIES  # text to read, such as background, rather than steps
@@ -146,7 +151,7 @@ class CoverageChecker:
 
 
 def _is_shown(classified: ClassifiedBlock) -> bool:
-    """Return True if the playbook shows the block as guidance of its own, rather than as background."""
+    """Return True if the imported playbook shows the block as a prerequisite, message, prohibition or follow-up."""
     block = classified.block
     is_code = block.kind is BlockKind.CODE
     if classified.category is BlockCategory.NEEDED:  # a prerequisite

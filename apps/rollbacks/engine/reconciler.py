@@ -73,26 +73,13 @@ def evaluate_observations(
     settled_at = quiet_since + timedelta(seconds=action.settle_seconds)
     settles_in = (settled_at - latest_at).total_seconds()
     is_unreadable = latest.state is ObservedState.UNREADABLE
-    is_unrepeatable = action.idempotency_class is IdempotencyClass.UNREPEATABLE
     is_long_running = bool(action.call_seconds)
     if is_long_running and settles_in > 0:
-        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # it may still be finishing
+        return _poll_when_settled(settles_in)  # it may still be finishing
+    verdict = _evaluate_unknowable_outcome(action, latest, was_retry_rejected=bool(rejection))
+    if verdict is not None:
+        return verdict
 
-    # First, the cases in which the observed state cannot show the outcome.
-    if rejection and (is_unrepeatable or is_unreadable):
-        return ReconcileVerdict(AttemptState.CONFLICT, "Could not determine whether the earlier request succeeded.")
-    is_rolling_out = action.serves_traffic and latest.in_progress  # wait for it: its result may reveal the outcome
-    if is_unrepeatable and not is_rolling_out:
-        return ReconcileVerdict(
-            AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
-        )
-    if action.idempotency_class is IdempotencyClass.KEYED and is_unreadable:
-        # No failure was observed and the request may have worked, so it is not marked as not applied.
-        return ReconcileVerdict(
-            AttemptState.CONFLICT,
-            "Retrying with the same idempotency key, so the change is applied at most once.",
-            retryable=True,
-        )
     # Report a read error that an operator can fix, but only after settling, so that their retry sees any effect.
     if latest.cause and latest.cause.is_fixable and settles_in <= 0:
         message = f"Could not determine whether the request succeeded. {latest.summary}"
@@ -117,18 +104,41 @@ def evaluate_observations(
     return _evaluate_unchanged_state(observations, settled_at, settles_in, rejection)
 
 
+def _evaluate_unknowable_outcome(
+    action: Action, latest: Observation, *, was_retry_rejected: bool
+) -> ReconcileVerdict | None:
+    """Return a CONFLICT (outcome unknown) verdict for a lost response if more polling is pointless, otherwise None."""
+    is_unreadable = latest.state is ObservedState.UNREADABLE
+    is_unrepeatable = action.idempotency_class is IdempotencyClass.UNREPEATABLE
+    if was_retry_rejected and (is_unrepeatable or is_unreadable):
+        return ReconcileVerdict(AttemptState.CONFLICT, "Could not determine whether the earlier request succeeded.")
+    is_rolling_out = action.serves_traffic and latest.in_progress  # wait for it: its result may reveal the outcome
+    if is_unrepeatable and not is_rolling_out:
+        return ReconcileVerdict(
+            AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
+        )
+    if action.idempotency_class is IdempotencyClass.KEYED and is_unreadable:
+        # The request may have worked, so it is retried without being recorded as failed.
+        return ReconcileVerdict(
+            AttemptState.CONFLICT,
+            "Retrying with the same idempotency key, so the change is applied at most once.",
+            retryable=True,
+        )
+    return None
+
+
 def _evaluate_unchanged_state(
     observations: list[tuple[datetime, Observation]], settled_at: datetime, settles_in: float, rejection: str
 ) -> ReconcileVerdict:
-    """Conclude that a request had no effect once the resource was seen unchanged twice since `settled_at`.
+    """Conclude that a request had no effect, or poll again until two observations confirm that.
 
-    By that time, `settles_in` seconds from now, any effect should be visible. `rejection` is the provider's message if
-    it rejected a retry, in which case the request is not retried again.
+    Only observations from `settled_at` (in `settles_in` seconds) count, because the effect may be delayed until then.
+    `rejection` is set if the provider rejected a retry of the request, which rules out further retries.
     """
     _, latest = observations[-1]
     settled_observations = [observation for observed_at, observation in observations if observed_at >= settled_at]
     if len(settled_observations) < 2:
-        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
+        return _poll_when_settled(settles_in)
     if rejection:
         return ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, "The earlier request also had no effect.")
     message = f"The request had no effect: {latest.summary}"
@@ -143,9 +153,14 @@ def _evaluate_changed_state(latest: Observation, settles_in: float, *, may_retry
     if not latest.is_partial:
         return ReconcileVerdict(AttemptState.CONFLICT, f"The resource was changed outside this run: {latest.summary}")
     if settles_in > 0:
-        return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # the rest of the change may still arrive
+        return _poll_when_settled(settles_in)  # the rest of the change may still arrive
     message = f"Part of the change took effect: {latest.summary}"
     return ReconcileVerdict(AttemptState.CONFLICT, message, retryable=may_retry)
+
+
+def _poll_when_settled(settles_in: float) -> ReconcileVerdict:
+    """Return a verdict to poll again in `settles_in` seconds, but at most twice a second."""
+    return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
 
 
 def reconcile(leased_run: LeasedRun, position: int) -> float:
@@ -247,18 +262,15 @@ def _mark_ambiguous(leased_run: LeasedRun, call_seconds: float) -> None:
 
 
 def _get_latest_send_time(attempt: Attempt, call_seconds: float) -> datetime:
-    """Return the latest time at which an unresponsive worker could have sent its request.
-
-    A worker confirmed dead sends nothing from now on. Any other may be slow or suspended, so its send deadline applies.
-    A long-running call ends before its worker's lease does (see `running_call.py`), except for one request that is
-    already in flight.
-    """
+    """Return the latest time at which an unresponsive worker could send its request. `call_seconds` is its timeout."""
     now = database_now()
     if is_confirmed_dead(attempt.owner):
         return now
-    if call_seconds <= settings.ENGINE_CALL_SECONDS:
-        return max(now, attempt.send_before)
-    return now + timedelta(seconds=settings.ENGINE_CALL_SECONDS)
+    is_long_running = call_seconds > settings.ENGINE_CALL_SECONDS
+    if is_long_running:
+        # Such a call stops before its worker's lease expires, so allow only for one request that is still in flight.
+        return now + timedelta(seconds=settings.ENGINE_CALL_SECONDS)
+    return max(now, attempt.send_before)  # a slow or suspended worker can still send until its deadline
 
 
 def _get_quiet_since(attempt: Attempt) -> datetime:

@@ -38,7 +38,7 @@ def _compare_history(old: MigrationHistory, new: MigrationHistory, tool: StrictT
     `tool` is set only if the table's migration tool refuses to run with migrations that its code does not know.
     """
     if old.entries is None or new.entries is None:
-        return _build_unreadable_change(new, tool) if tool else None
+        return _build_unreadable_change(new, tool) if tool else None  # only a strict tool's history can break the code
     new_entries = sorted(set(new.entries) - set(old.entries))
     if not new_entries:
         return None
