@@ -27,20 +27,25 @@ def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: Searc
     has_number = Q(number=number) | Q(pk__in=duplicates.values("merged_into"))
     if prefix == "inc":
         return incidents.filter(has_number)
-
-    visibility = get_internal_visibility(viewer)
-    summary: str | Case = "summary"
-    if not visibility.unrestricted:
-        internal_ids = filter_by_visibility(incidents, visibility).values("pk")
-        summary = Case(When(pk__in=internal_ids, then="summary"))  # NULL for the other incidents
-    # An incident also matches by the service names of its additional affected environments.
-    visible_affected = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
-    matching_affected = visible_affected.filter(query.matches_columns("environment__service__name"))
-    condition = Q(query.matches_columns("title", "service__name", summary))
-    condition |= Q(pk__in=matching_affected.values("incident"))
-    if number and not prefix:
+    condition = _build_text_condition(incidents, viewer, query)
+    is_bare_number = number and not prefix
+    if is_bare_number:  # it may be an incident's number, or part of its text
         condition |= has_number
     return incidents.filter(condition)
+
+
+def _build_text_condition(incidents: IncidentQuerySet, viewer: Principal, query: SearchQuery) -> Q:
+    """Match the title, the names of affected services and, only where the viewer may read it, the summary."""
+    visibility = get_internal_visibility(viewer)
+    summary_column: str | Case = "summary"
+    if not visibility.unrestricted:
+        internal_ids = filter_by_visibility(incidents, visibility).values("pk")
+        summary_column = Case(When(pk__in=internal_ids, then="summary"))  # NULL for the other incidents
+
+    affected_environments = filter_visible_to(AffectedEnvironment.objects.all(), viewer)
+    matching_environments = affected_environments.filter(query.matches_columns("environment__service__name"))
+    matches_own_text = Q(query.matches_columns("title", "service__name", summary_column))
+    return matches_own_text | Q(pk__in=matching_environments.values("incident"))
 
 
 def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:

@@ -120,7 +120,7 @@ def decode_content(content: bytes) -> DecodedText:
     if "\0" in text:
         raise ParseError("The file is not a text file. Save it as CSV.")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
-    return DecodedText(CODE_FENCE_RE.sub("", text), note)
+    return DecodedText(CODE_FENCE_RE.sub("", text), note)  # pasted data may be wrapped in a Markdown code block
 
 
 def parse_table(
@@ -238,7 +238,7 @@ def _build_row(
         cells_by_column[name] = [Cell(headings[position], get_cell(cells, position)) for position in column_positions]
         values[name] = next((cell.text for cell in cells_by_column[name] if cell.text), "")
 
-    first_column_value = next(iter(values.values()), "")
+    first_column_value = next(iter(values.values()), "")  # of the imported columns, which need not be the first cell
     if _is_total_row(cells) or _is_total_label(first_column_value):
         row_text = ", ".join(cell for cell in cells if cell)
         return Row(line_number, {"total": row_text}, skip_reason="Looks like a total row.")

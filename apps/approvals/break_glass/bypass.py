@@ -58,8 +58,9 @@ def start_without_approval(
 ) -> BreakGlass:
     """Grant the request without the missing approvals. The bypassed approvers must acknowledge it afterwards.
 
-    Opens a session with `reason` if none is open. The content hash and accepted data loss are checked as usual. The
-    caller must have reauthenticated the person in a browser.
+    Opens a break-glass session with `reason` if none is open. As with a vote, `content_hash` must match the current
+    plan, and `accepts` and `confirm` must acknowledge any data loss. The caller must have reauthenticated the person in
+    a browser.
     """
     approval_request = lock_request(approval_request)
     if by.organisation_id != approval_request.organisation_id or by.pk != approval_request.requester_id:
@@ -68,10 +69,10 @@ def start_without_approval(
     now = database_now()
     permission = may_bypass_approval(by, approval_request, now=now)
     if not permission:
-        if not approval_request.is_open_at(now):
+        if not approval_request.is_open_at(now):  # a closed request is a state conflict, not a lack of permission
             raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
         raise ForbiddenError(permission.reason, code="break_glass_refused")
-    may(by, PROPOSE, approval_request.environment).raise_if_denied()
+    may(by, PROPOSE, approval_request.environment).raise_if_denied()  # it may have been revoked since the proposal
     require_acceptance(approval_request, accepts, confirm)
 
     session = break_glass.get_active_session(by, approval_request.environment_id)

@@ -268,10 +268,11 @@ def _select_latest_event_time(kind: EventKind) -> Subquery:
 
 
 def _filter_clean_periods() -> QuerySet[LivePeriod]:
-    """Return a subquery of the outer deployment's live periods that include an incident-free verification window.
+    """Return a subquery of the periods in which the outer deployment was live for a whole window without an incident.
 
-    Two kinds of incident disqualify a period: one that began during its first window, and an earlier one whose impact
-    lasted into its last window. So a fix that is deployed during an incident qualifies one window after recovery.
+    A window is the environment's verification time. A period is disqualified by an incident that:
+    - began during the period's first window, or
+    - began before the period, and lasted into its last window. So a hotfix qualifies one window after recovery.
     """
     minutes = F("environment__verification_minutes")
     window = models.ExpressionWrapper(minutes * timedelta(minutes=1), models.DurationField())

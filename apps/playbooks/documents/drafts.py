@@ -73,24 +73,31 @@ class DraftSelector:
 
         drafts_by_key: dict[int, Draft] = {}
         for draft in drafts[:MAX_DRAFTS]:
-            key = draft.key  # a line number, which several drafts may share
+            # A key starts as the draft's line number. Make duplicates unique by moving them beyond any real line.
+            key = draft.key
             while key in drafts_by_key:
-                key += MAX_LINES  # beyond any real line number
+                key += MAX_LINES
             drafts_by_key[key] = self._ask_about(replace(draft, key=key))
         self._ask_about_coverage(drafts)
         return list(drafts_by_key.values())
 
-    def _build_drafts(self, index: ProcedureIndex, title: str) -> list[Draft]:
-        """Return a draft for each procedure that has steps, or several if its rollback steps are alternatives."""
-        step_entries = [entry for entry in self.entries if entry.category is BlockCategory.STEP]
+    def _build_steps_by_line(self, step_entries: Sequence[Entry]) -> dict[int, DraftStep]:
+        """Build each step once, keyed by its first line, so that several drafts can share it."""
         step_counts = Counter(entry.section for entry in step_entries)
         steps_by_line = {}
-        for step_entry in step_entries:
-            is_only_step = step_counts[step_entry.section] == 1
-            steps_by_line[step_entry.line] = self._build_step(step_entry, is_only_step=is_only_step)
+        for entry in step_entries:
+            is_only_step = step_counts[entry.section] == 1
+            steps_by_line[entry.line] = self._build_step(entry, is_only_step=is_only_step)
+        return steps_by_line
+
+    def _build_drafts(self, index: ProcedureIndex, title: str) -> list[Draft]:
+        """Return a draft playbook for each procedure that has steps, or several if its steps are alternatives."""
+        # Each entry of the document is either a step or guidance (explanatory text).
+        step_entries = [entry for entry in self.entries if entry.category is BlockCategory.STEP]
+        steps_by_line = self._build_steps_by_line(step_entries)
         guidance_entries = [entry for entry in self.entries if entry.line not in steps_by_line]
 
-        sections_with_steps = {ancestor for section in step_counts for ancestor in section.path}
+        sections_with_steps = {ancestor for entry in step_entries for ancestor in entry.section.path}
         procedures = [procedure for procedure in index.procedures if procedure.section in sections_with_steps]
         self._note_excess("procedures", [procedure.section.line for procedure in procedures], MAX_DRAFTS)
 
@@ -110,7 +117,10 @@ class DraftSelector:
         return drafts
 
     def list_questions(self, drafts: Sequence[Draft]) -> tuple[ImportQuestion, ...]:
-        """Return the questions in document order, without those that can change only discarded drafts."""
+        """Return the questions in document order, each with the keys of the drafts that its answer can change.
+
+        Drafts that the author discarded do not count, and a question that affects no other draft is left out.
+        """
         sections = list(self.root.walk())
 
         questions = []
@@ -134,14 +144,14 @@ class DraftSelector:
                 if not section.is_document and not is_generic_title(section.short_title):
                     first_part = replace(first_part, name=section.short_title)
                     break
-        choice = self.choices.corrections.get(entry.line, "")
+        choice = self.choices.corrections.get(entry.line, "")  # the author's override, such as keeping it manual
         risk_answer = self.choices.answers.get(QuestionKind.RISK.make_id(entry.line))
         return DraftStep((first_part, *other_parts), choice, risk_answer)
 
     def _separate_rollbacks(self, draft: Draft, candidates: Sequence[DraftStep]) -> Iterator[Draft]:
-        """Yield the draft, or one variant per rollback step if steps among `candidates` are alternatives.
+        """Yield the draft, or one copy per alternative if some `candidates` are alternative ways to roll back.
 
-        The author is asked about each set of possible alternatives. Until then, a default answer applies.
+        The author is asked whether they are. Until then, a default answer applies.
         """
         rollbacks = self._find_possible_alternatives(draft, candidates)
         if not rollbacks:
@@ -152,6 +162,7 @@ class DraftSelector:
         text = f"{names} each roll back. Are they alternatives?"
         looks_sequential = _are_consecutive(rollbacks) and not _find_listed_options(draft, rollbacks)
         default = IN_ORDER if looks_sequential else SEPARATE
+        # The question is shown at the first of these steps, and its ID comes from the last.
         question = self.choices.build_question(
             QuestionKind.ROLLS_BACK_TWICE, rollbacks[0].line, text, default, id_line=rollbacks[-1].line
         )
@@ -159,6 +170,7 @@ class DraftSelector:
 
         answer = question.answer or default
         variants = [draft] if answer == IN_ORDER else _iter_variants(draft, rollbacks)
+        # The other steps may hold a further set of alternatives.
         remaining_candidates = [step for step in candidates if step not in rollbacks]
         for variant in variants:
             yield from self._separate_rollbacks(variant, remaining_candidates)
@@ -176,7 +188,8 @@ class DraftSelector:
     def _group_steps(self, steps: Sequence[DraftStep]) -> Iterator[list[DraftStep]]:
         """Yield the groups of steps within which to look for alternatives.
 
-        If the author answered that sections A and B run in order, no group has steps from both.
+        If the author answered that sections A and B run in order, their steps cannot be alternatives to each other.
+        One group then has A's steps and another has B's. Steps outside both sections are in every group.
         """
         sequential_lines: set[int] = set()  # heading lines of the sections that run in order
         for question in self.questions.values():
@@ -204,11 +217,7 @@ class DraftSelector:
         self.questions |= {question.id: question for question in checker.list_questions(self.root)}
 
     def _ask_about(self, draft: Draft) -> Draft:
-        """Return the draft with questions for the author attached, and each step linked to its neighbours.
-
-        The questions ask which step restores the database, what an unclear step does to data, and whether a draft
-        without a rollback step is complete.
-        """
+        """Return the draft with its steps linked to their neighbours, and with questions about what is unclear."""
         questions = []
         steps = link_steps(draft.steps)
         section = draft.procedure.section
@@ -218,18 +227,21 @@ class DraftSelector:
             flagged_steps = flag_restore(draft.steps, restore_question)
             steps = link_steps(flagged_steps)  # link again, now that one step is marked as the restore
         draft = replace(draft, steps=steps)
+        questions.extend(self._iter_risk_questions(draft))
 
+        has_rollback = any(_is_rollback(step) for step in draft.steps)
+        if not has_rollback and not HOTFIX_RE.search(draft.name):  # a hotfix is not expected to roll back
+            text = f"No step of “{draft.name}” is recognised as a rollback. Is it a complete procedure?"
+            questions.append(self.choices.build_question(QuestionKind.NO_ROLLBACK, draft.key, text, KEEP))
+        return self._attach_questions(draft, questions)
+
+    def _iter_risk_questions(self, draft: Draft) -> Iterator[ImportQuestion]:
+        """Yield a question for each manual step whose effect on data is unclear."""
         for step in draft.steps:
             if step.assessment.unsure and step.has_manual_part:
                 text = f"What does “{step.name}” do to data? Its commands do not show it."
                 default = RESTORES if step.assessment.restores else DESTRUCTIVE
-                questions.append(self.choices.build_question(QuestionKind.RISK, step.line, text, default))
-
-        has_rollback = any(_is_rollback(step) for step in draft.steps)
-        if not has_rollback and not HOTFIX_RE.search(draft.name):
-            text = f"No step of “{draft.name}” is recognised as a rollback. Is it a complete procedure?"
-            questions.append(self.choices.build_question(QuestionKind.NO_ROLLBACK, draft.key, text, KEEP))
-        return self._attach_questions(draft, questions)
+                yield self.choices.build_question(QuestionKind.RISK, step.line, text, default)
 
     def _attach_questions(self, draft: Draft, questions: Sequence[ImportQuestion]) -> Draft:
         self.questions |= {question.id: question for question in questions}
@@ -274,17 +286,22 @@ def _find_nearest_drafts(section: Section, drafts: Sequence[Draft]) -> list[Draf
     return []
 
 
-def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[Draft]:
-    """Yield one copy of the draft per alternative rollback step, with that step and the steps common to all.
+def _map_steps_to_alternatives(draft: Draft, alternatives: Sequence[DraftStep]) -> dict[DraftStep, DraftStep]:
+    """Return the alternative that each step belongs to. Steps that are common to all alternatives are absent.
 
     A destructive step right after an alternative, such as the forced push after a reset, belongs to it.
     """
-    owners = {step: step for step in alternatives}  # step -> the alternative it belongs to; common steps are absent
+    owners = {step: step for step in alternatives}
     for previous, step in pairwise(draft.steps):
         is_destructive_follow_up = previous in owners and step.assessment.destructive
         if is_destructive_follow_up and not step.effects:  # a step with effects is a rollback of its own
             owners.setdefault(step, owners[previous])
+    return owners
 
+
+def _iter_variants(draft: Draft, alternatives: Sequence[DraftStep]) -> Iterator[Draft]:
+    """Yield one copy of the draft per alternative rollback step, without the steps of the other alternatives."""
+    owners = _map_steps_to_alternatives(draft, alternatives)
     first_alternative = alternatives[0]
     for alternative in alternatives:
         remaining = [step for step in draft.steps if step not in owners or owners[step] is alternative]
@@ -308,12 +325,12 @@ def _find_listed_options(draft: Draft, steps: Sequence[DraftStep]) -> list[Draft
     section = draft.procedure.section
     alternatives = []
     for step in steps:
-        first_part = step.blocks[0]
-        nearest_heading_line = first_part.heading_path[-1]
-        is_direct_item = first_part.block.ordered and nearest_heading_line == section.line
-        if not is_direct_item:
+        step_start = step.blocks[0]
+        nearest_heading_line = step_start.heading_path[-1]
+        is_directly_in_section = nearest_heading_line == section.line
+        if not step_start.block.ordered or not is_directly_in_section:
             continue
-        is_labelled_as_options = WAYS_RE.search(section.title) or WAYS_RE.search(first_part.label)
+        is_labelled_as_options = WAYS_RE.search(section.title) or WAYS_RE.search(step_start.label)
         if is_labelled_as_options:
             alternatives.append(step)
     return alternatives if len(alternatives) > 1 else []

@@ -244,7 +244,7 @@ def create_credential_release(request: Request, id: str) -> Status[ConnectionRes
     rest_api.require_scope(request, rest_api.ADMIN)
     connection = _get_active_connection(request, id)
     credential_release.request_release(connection, by=rest_api.get_actor(request))
-    connection.refresh_from_db()
+    connection.refresh_from_db()  # the credentials may have been released immediately
     return Status(201, ConnectionResponse.from_model(connection))
 
 

@@ -62,6 +62,7 @@ class BaseHostingProvider(Provider):
         return self.get_handler(call.action).apply(access, call, attempt)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Run the action's own verification if it has one and the host is readable. Otherwise use the observation."""
         observation = self.observe(access, call, attempt)
         verify = self.get_handler(call.action).verify
         has_read_error = observation.cause is not None
