@@ -72,16 +72,24 @@ def poll_watch(watch_id: UUID) -> bool:
         is_handled = trigger_response.handle_failed_verification(watch, failure)
         if is_handled:
             return True
-
-    # Act on at most one trigger whose condition is met. Prefer AUTO mode, which may start the rollback by itself, to
-    # SUGGEST mode, which only requests approval. Triggers that are off are ignored.
-    met_key_by_mode = {watch.modes.get(key, AUTO): key for key, state in states.items() if state.met}
-    mode = AUTO if AUTO in met_key_by_mode else SUGGEST
-    if mode in met_key_by_mode:
-        met_key = met_key_by_mode[mode]
-        met_trigger, _reading = readings[met_key]
-        trigger_response.handle_met_trigger(watch, met_trigger, states[met_key], allow_auto_start=mode == AUTO)
+    _handle_met_triggers(watch, readings, states)
     return True
+
+
+def _handle_met_triggers(
+    watch: Watch, readings: Mapping[str, tuple[Trigger, MetricReading]], states: Mapping[str, TriggerState]
+) -> None:
+    """Act on at most one trigger whose condition is met, ignoring triggers that are turned off.
+
+    AUTO mode, which may start the rollback by itself, takes priority over SUGGEST mode, which only requests approval.
+    """
+    for mode in (AUTO, SUGGEST):
+        met_keys = [key for key, state in states.items() if state.met and watch.modes.get(key, AUTO) == mode]
+        if met_keys:
+            last_key = met_keys[-1]
+            trigger, _reading = readings[last_key]
+            trigger_response.handle_met_trigger(watch, trigger, states[last_key], allow_auto_start=mode == AUTO)
+            return
 
 
 def _read_trigger(watch: Watch, trigger: Trigger) -> MetricReading:

@@ -73,7 +73,7 @@ def collect_justifications(
     collected = []
     unjustified = []
     for finding in warnings:
-        reason = justifications.get_for(finding)
+        reason = justifications.get_for(finding)  # specific to this warning, or else a general one
         # Only a reason given for this very warning replaces an earlier justification. A general one does not.
         has_specific_reason = bool(justifications.by_finding.get(finding.key, "").strip())
         if finding.key in previous and not has_specific_reason:

@@ -77,10 +77,10 @@ def is_satisfied(approval_request: ApprovalRequest) -> bool:
 
 
 def get_vote_scope(person: Person, requests: Sequence[ApprovalRequest], *, now: datetime, role: str = "") -> VoteScope:
-    """Return what one decision by the person would do to requests that are approved together.
+    """Return which of these jointly approved requests the person can decide now, or why they can decide none.
 
-    On a request that needs approvers, it fills a slot (one required vote), preferably the one for `role`. A request
-    that needs no approvers is confirmed instead. If it would do neither, the result says why.
+    They can vote on a request if they qualify for one of its required votes (slots), preferably the one for `role`.
+    A request that needs no approvers takes a confirmation instead of a vote.
     """
     if closed_reason := _get_closed_reason(requests, now):
         return VoteScope(deny(closed_reason))
@@ -96,10 +96,10 @@ def get_vote_scope(person: Person, requests: Sequence[ApprovalRequest], *, now: 
             if permission:
                 confirmations.append(approval_request)
         else:
-            permission, assignment = permissions.resolve_voter_slot(person, approval_request, now=now)
-            if assignment:
-                preferred = permissions.find_slot(person, approval_request, role, now=now) if role else None
-                assignments.append((approval_request, preferred or assignment))
+            permission, default_slot = permissions.resolve_voter_slot(person, approval_request, now=now)
+            if default_slot:
+                role_slot = permissions.find_slot(person, approval_request, role, now=now) if role else None
+                assignments.append((approval_request, role_slot or default_slot))
         if not permission:
             denial_reasons.append(permission.reason)
 
@@ -139,7 +139,7 @@ def vote_jointly(approval_request: ApprovalRequest, ballot: Ballot, *, by: Perso
         _withdraw_lapsed_confirmation(locked_request)
     models.prefetch_related_objects(requests, "slots", "votes")
     now = database_now()
-    scope = get_vote_scope(by, requests, now=now, role=ballot.role)
+    scope = get_vote_scope(by, requests, now=now, role=ballot.role)  # the requests that this person can still decide
     if not scope.permission:
         # The person has nothing left to decide, which is not an error if they are repeating an earlier decision.
         require_participant(by, requests)
@@ -239,6 +239,7 @@ def _reject(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ballo
 
 
 def _confirm(approval_request: ApprovalRequest, by: Person) -> None:
+    """Record the go-ahead for a request that needs no approvers, with the losses and risks that the person accepts."""
     approval_request.confirmed_by = by
     approval_request.save(update_fields=["confirmed_by"])
     record_request_event(
@@ -273,7 +274,7 @@ def _withdraw_lapsed_confirmation(approval_request: ApprovalRequest) -> None:
 
 
 def _grant(requests: Sequence[ApprovalRequest], by: Person) -> None:
-    """Grant every request before running any handler, because Postgres starts no action until all are granted."""
+    """Grant all requests first, then run their handlers: the database rejects a start until all are granted."""
     for approval_request in requests:
         votes.mark_granted(approval_request, by)
         if self_approval.needs_no_approvers(approval_request):

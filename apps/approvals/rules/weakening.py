@@ -32,7 +32,7 @@ def find_weakened_situation(
     all_rules = [*rules_before, *rules_after]
     changed_rules = [rule for rule in all_rules if not _is_unchanged(rule, all_rules)]
 
-    # Many situations match the same rules and so have the same outcome. Compare each outcome only once.
+    # Situations with the same key have the same requirements, so only the first of them needs to be compared.
     checked_keys = set()
     for situation in _iter_situations(all_rules, changed_rules):
         matches_before = [rule for rule in rules_before if rule_matches(rule, situation)]
@@ -63,7 +63,7 @@ def _get_requirement(
     """
     candidates = [to_candidate(rule, situation) for rule in rules]
     selection = select_rule(candidates)
-    if selection and expand_slots(selection.required_approvers):
+    if selection and expand_slots(selection.required_approvers):  # at least one vote is required
         return selection.required_approvers
     is_waived = any(candidate.waives_approval for candidate in candidates)
     return default_requirement if _is_production_start(situation) and not is_waived else {}

@@ -96,10 +96,10 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     page = _get_delivered_pages(incident, connection).first()
     if page is None:
         return ""
+    # Rebuild the call that sent the page, so that `observe` can look up its result. Nobody is paged again.
     attempt = AttemptContext(
         idempotency_key=str(page.pk), attempt_id=str(uuid4()), marker=str(page.pk), reason=page.reason
     )
-    # `observe` only reads the result of the earlier trigger call. It does not page anyone again.
     trigger = ActionCall("trigger", {"summary": page.text[:MAX_SUMMARY_LENGTH]})
     provider = registry.get_provider(connection.provider)
     observation = provider.observe(credentials.load_config(connection), trigger, attempt)

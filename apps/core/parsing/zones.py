@@ -92,6 +92,7 @@ def _get_offsets_by_abbreviation(year: int) -> dict[str, list[timedelta]]:
     """Map each zone abbreviation to all UTC offsets it denotes worldwide in `year`, in ascending order."""
     offsets_by_abbreviation: dict[str, set[timedelta]] = {}
     for name in _get_names_by_lowercase().values():
+        # Etc/ has fixed offsets, and posix/ and right/ duplicate the other zones.
         is_geographic = "/" in name and not name.startswith(("Etc/", "posix", "right"))
         if is_geographic:
             zone = ZoneInfo(name)

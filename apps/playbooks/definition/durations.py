@@ -20,7 +20,8 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
     if step.usual_seconds:
         return step.usual_seconds
     if isinstance(step, CheckStep):
-        return min(DEFAULT_CHECK_SECONDS, step.check.within_seconds) + step.check.holds_minutes * 60
+        must_keep_passing_seconds = step.check.holds_minutes * 60
+        return min(DEFAULT_CHECK_SECONDS, step.check.within_seconds) + must_keep_passing_seconds
     if not isinstance(step, ActionStep):
         return DEFAULT_MANUAL_SECONDS
     durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
@@ -31,9 +32,9 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
 
 
 def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str] = ()) -> float:
-    """Return the step's timeout, or 0 if it has none. It excludes the time for which a check must keep passing.
+    """Return the step's own timeout or else its default, or 0 if it has neither.
 
-    An action's default is the longest timeout among its providers. `hosts` limits the hosting providers considered.
+    For a check, this is the time to first pass. `hosts` are the hosting providers that the playbook can run on.
     """
     if step.gives_up_seconds:
         return step.gives_up_seconds
@@ -44,8 +45,9 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
     timeouts = [candidate.action.timeout_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
     if not timeouts:
         return 0.0
-    # If the hosting provider is unknown, use the shortest: the slowest provider's would be too long for most teams.
-    return min(timeouts) if _is_host_unknown(step, catalogue, hosts) else max(timeouts)
+    if _is_host_unknown(step, catalogue, hosts):
+        return min(timeouts)  # the slowest provider's timeout would be too long for most teams
+    return max(timeouts)
 
 
 def _is_host_unknown(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> bool:

@@ -165,7 +165,7 @@ class GitHub(Provider):
             return preflight.check_connection(authenticated, configured_name)
 
         try:
-            return self._with_current_name(access, check)
+            return self._with_current_name(access, check)  # follows a repository rename
         except ProviderError as error:
             return [Finding.from_error(error, "sign-in")]
 
@@ -242,7 +242,7 @@ class GitHub(Provider):
             return repository_url + issues.get_page_path(call)
         if pull_number := call.parameters.get("pull_request") or call.parameters.get("reverts"):
             return f"{repository_url}/pull/{pull_number}"
-        for keyword, path in PAGE_BY_ACTION_KEYWORD.items():
+        for keyword, path in PAGE_BY_ACTION_KEYWORD.items():  # for example, "dispatch_workflow" links to /actions
             if keyword in call.action:
                 return repository_url + path
         return f"{repository_url}/branches"

@@ -102,9 +102,10 @@ def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) 
         return None
 
     window_starts = bucket_starts[-bucket_count:]
-    # Adjacent buckets span `bucket_count - 1` intervals. Half an interval more is allowed as tolerance.
-    max_span_seconds = (bucket_count - 0.5) * bucket_seconds
-    if window_starts[-1] - window_starts[0] > max_span_seconds:
+    span_seconds = window_starts[-1] - window_starts[0]
+    contiguous_span_seconds = (bucket_count - 1) * bucket_seconds
+    tolerance_seconds = bucket_seconds / 2
+    if span_seconds > contiguous_span_seconds + tolerance_seconds:
         return None  # the series has gaps, so the total is unknown
 
     until = require_timestamp(window_starts[-1] + bucket_seconds, "Sentry")

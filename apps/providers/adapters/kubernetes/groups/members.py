@@ -84,7 +84,7 @@ class Member:
 
 
 def fetch_members(access: ConnectionConfig) -> list[Member]:
-    """Return the group's members, the primary first. Raises ProviderError, also if there is no primary."""
+    """Return the connection's workloads, the main application first. Raises ProviderError if none can be that."""
     members = list_members(access)
     selector = group_spec.get_spec(access).selector
     if not members:
@@ -174,11 +174,15 @@ def _select(access: ConnectionConfig, spec: GroupSpec) -> list[Workload]:
             f"{MAX_MEMBERS}."
         )
 
-    remaining = [match for match in matches if not dig(match.body, "metadata", "deletionTimestamp")]
-    # A Rollout with a `workloadRef` takes its pod template from another workload. Fetch it again to load that source,
-    # which is then left out because it is not a member itself.
-    workloads = [
-        fetch_by_ref(access, match.ref) if dig(match.body, "spec", "workloadRef") else match for match in remaining
-    ]
-    template_sources = {workload.template_source.ref for workload in workloads if workload.template_source}
-    return sort_primary_first([workload for workload in workloads if workload.ref not in template_sources])
+    active_workloads = [match for match in matches if not dig(match.body, "metadata", "deletionTimestamp")]
+    return sort_primary_first(_resolve_workload_refs(access, active_workloads))
+
+
+def _resolve_workload_refs(access: ConnectionConfig, workloads: Sequence[Workload]) -> list[Workload]:
+    """Load the pod templates that Argo Rollouts borrow through `workloadRef`, and drop the workloads that lend them."""
+    resolved = []
+    for workload in workloads:
+        borrows_template = dig(workload.body, "spec", "workloadRef")
+        resolved.append(fetch_by_ref(access, workload.ref) if borrows_template else workload)
+    template_sources = {workload.template_source.ref for workload in resolved if workload.template_source}
+    return [workload for workload in resolved if workload.ref not in template_sources]
