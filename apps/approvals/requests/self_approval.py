@@ -49,6 +49,7 @@ def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> b
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
     approval_request = lock_request(approval_request)
+    # `may_start` checks this too, but an unauthorised user must get ForbiddenError before any other result.
     may(by, PROPOSE, approval_request.environment).raise_if_denied()
     if approval_request.joint_id:
         raise ApplicationError("This request is part of a joint approval and cannot be started separately.")

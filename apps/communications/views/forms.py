@@ -177,7 +177,7 @@ class StatusPageForm(forms.Form):
         field.queryset = connections.filter(pk__in=email_connection_ids)
 
         self.component_names = names
-        # The list is searchable, so a POST covers only the environments whose fields were submitted.
+        # A search can hide some environments on the page, so a POST covers only those whose fields were submitted.
         self.environments = [
             environment for environment in environments if not data or f"name_{environment.pk}" in data
         ]

@@ -30,9 +30,12 @@ def track_problems(check: StoredCheck) -> None:
         _apply_result(problems[cause], result, check.checked_at)
 
     failing_problems = [problems[cause] for cause in failures]
-    absent_problems = [problem for problem in problems.values() if problem.cause not in failures]
-    # An absent problem does not count as passing while another failure may be hiding it.
-    passing_problems = [problem for problem in absent_problems if not _is_masked(problem, check, problems)]
+    # A problem that this check did not report counts as passing, unless another failure may be hiding it.
+    passing_problems = [
+        problem
+        for problem in problems.values()
+        if problem.cause not in failures and not _is_masked(problem, check, problems)
+    ]
     for problem in passing_problems:
         _set_state(problem, ReadinessState.READY, check.checked_at)
     for problem in (*failing_problems, *passing_problems):
@@ -53,11 +56,11 @@ def _get_failures_by_cause(results: Sequence[CheckResult]) -> dict[str, CheckRes
 def _build_problem(check: StoredCheck, result: CheckResult) -> Problem:
     """Build an unsaved problem. Notifications are sent when its `confirmed_state` changes.
 
-    A problem found by an environment's first check starts as confirmed, unless it is time-critical. That keeps an
-    upgrade or an unfinished setup from notifying of every existing problem.
+    A problem found by an environment's first check starts as already confirmed, so it sends no notification unless it
+    is time-critical. Otherwise a portal upgrade or an unfinished setup would notify of every existing problem.
     """
     is_time_critical = result.name in TIME_CRITICAL_CHECKS and result.state != ReadinessState.UNKNOWN
-    is_baseline = check.is_first and not is_time_critical
+    starts_confirmed = check.is_first and not is_time_critical
     return Problem(
         organisation_id=check.environment.organisation_id,
         environment=check.environment,
@@ -65,7 +68,7 @@ def _build_problem(check: StoredCheck, result: CheckResult) -> Problem:
         first_seen_at=check.checked_at,
         state=result.state,
         state_since=check.checked_at,
-        confirmed_state=result.state if is_baseline else ReadinessState.READY,
+        confirmed_state=result.state if starts_confirmed else ReadinessState.READY,
     )
 
 
@@ -97,7 +100,7 @@ def _confirm_or_schedule(problem: Problem, check: StoredCheck) -> None:
     delay = UNKNOWN_CONFIRMATION_DELAY if problem.state == ReadinessState.UNKNOWN else CONFIRMATION_DELAY
     confirms_at = problem.state_since + delay
     if problem.is_over:  # both states are READY
-        # Its resolution may need announcing, because a notification can name a problem before it is confirmed.
+        # Even if it was never confirmed, a notification may have mentioned it, so its end may need announcing.
         problem.needs_notification = True
     elif problem.state == problem.confirmed_state:
         return

@@ -96,11 +96,12 @@ def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
 
 
 def _is_undo_pending(step: StepSnapshot, now: datetime) -> bool:
-    """Return True if the provider accepted an undo of all that the step applied, and time remains to verify it."""
+    """Return True if the provider accepted the undo of every applied part of the step, and it awaits verification."""
     applied_parts = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
     if not applied_parts or step.compensated:
         return False
-    if step.undo_until and now >= step.undo_until:
+    verification_deadline = step.undo_until
+    if verification_deadline and now >= verification_deadline:
         return False
     return all(_has_effect(step.undo_attempts.get(part, ())) for part in applied_parts)
 
@@ -122,12 +123,7 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
         if step.state == StepState.FAILED:
             if step.on_failure == "continue":
                 continue
-            if step.on_failure == "ask":
-                return AskOperator(step.position, step.message, step.cause)
-            should_undo = step.on_failure == "compensate" or run.is_unattended_drill
-            if should_undo and any(map(_needs_undo, run.steps)):
-                return StartCompensation()
-            return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
+            return _decide_after_failure(run, step, now)
         decision = _decide_for_step(step, now)
         return _count_rows_first(run, step, decision)  # baseline row counts must precede any change
     if run.is_unattended_drill and any(map(_needs_undo, run.steps)):
@@ -135,10 +131,23 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
     return _finish_after_cleanup(run, now, Finish(RollbackState.SUCCEEDED))
 
 
+def _decide_after_failure(run: RunSnapshot, step: StepSnapshot, now: datetime) -> Decision:
+    """Ask an operator, undo the run's changes or fail the run, according to the failed step's `on_failure`."""
+    if step.on_failure == "ask":
+        return AskOperator(step.position, step.message, step.cause)
+    should_undo = step.on_failure == "compensate" or run.is_unattended_drill  # such a drill always undoes its changes
+    if should_undo and any(map(_needs_undo, run.steps)):
+        return StartCompensation()
+    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
+
+
 def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) -> Decision:
-    """Return `decision`, unless it would start `step` while a row count check still lacks its baseline (`to_count`)."""
-    # Any step but a check may change data. A check needs the baselines only if it compares row counts itself.
-    must_count_first = step.kind != "check" or step.to_count
+    """Return `decision`, or first take the baseline row counts that a later check will compare against.
+
+    `to_count` marks a row count check whose baseline has not been taken yet.
+    """
+    may_change_data = step.kind != "check"
+    must_count_first = may_change_data or step.to_count
     if isinstance(decision, BeginStep) and must_count_first:
         for candidate in run.steps:
             if candidate.to_count and candidate.state == StepState.PENDING:
@@ -178,6 +187,7 @@ def _request_manual_comparison(step: StepSnapshot) -> Decision:
 
 
 def _decide_step_start(step: StepSnapshot) -> Decision:
+    """Start a pending step once it has any approval that it needs. A gate step completes as soon as it is approved."""
     if step.approval_state == StepApprovalState.NEEDED:
         return RequestApproval(step.position)
     if step.approval_state == StepApprovalState.ASKED:
@@ -197,15 +207,20 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
         was_already_satisfied = part in step.already  # in the desired state without a request
         if was_already_satisfied or _has_effect(attempts):
             continue
-        # An optional step's retry deadline (`tried_until`) does not stop a first attempt or an operator's retry.
-        attempts_before_operator_retry = step.count_reviewed("apply", part)
-        is_automatic_retry = bool(attempts) and attempts[-1].number > attempts_before_operator_retry
-        is_past_deadline = step.tried_until is not None and now >= step.tried_until
-        if is_automatic_retry and is_past_deadline:
+        if _is_too_late_to_retry(step, part, now):
             return Fail(step.position, _describe_last_attempt(attempts), attempts[-1].cause)
         decision = _decide_attempt(step, attempts, now, Send(step.position, part))
         return fail_if_optional(step, decision)
     return Verify(step.position)
+
+
+def _is_too_late_to_retry(step: StepSnapshot, part: str, now: datetime) -> bool:
+    """Return True if an optional step's retry deadline has passed. First attempts and operator retries ignore it."""
+    attempts = step.attempts.get(part, ())
+    attempts_before_operator_retry = step.count_reviewed("apply", part)
+    is_automatic_retry = bool(attempts) and attempts[-1].number > attempts_before_operator_retry
+    is_past_deadline = step.tried_until is not None and now >= step.tried_until
+    return is_automatic_retry and is_past_deadline
 
 
 def _decide_attempt(
@@ -217,19 +232,22 @@ def _decide_attempt(
     """
     last_attempt = attempts[-1] if attempts else None
     attempt_kind = "compensate" if isinstance(send, Undo) else "apply"
-    reviewed_count = step.count_reviewed(attempt_kind, send.part)  # the attempts before the operator's retry
-    if last_attempt is None or last_attempt.number <= reviewed_count:
-        return send
+    attempts_before_retry = step.count_reviewed(attempt_kind, send.part)
+    if last_attempt is None or last_attempt.number <= attempts_before_retry:
+        return send  # the first attempt, or the first since the operator's retry
+
     cause = last_attempt.cause
     if cause and causes.is_fixable(cause):  # such as rejected credentials, which retrying alone cannot fix
         return AskOperator(step.position, causes.describe_with_advice(cause), cause)
-    is_final = not last_attempt.retryable
-    is_outcome_unknown = is_final and last_attempt.state == AttemptState.CONFLICT
-    if last_attempt.needs_operator or is_outcome_unknown:
+    is_outcome_unknown = last_attempt.state == AttemptState.CONFLICT
+    is_unsafe_to_repeat = is_outcome_unknown and not last_attempt.retryable
+    if last_attempt.needs_operator or is_unsafe_to_repeat:
         return AskOperator(step.position, _describe_last_attempt(attempts), cause)
-    if is_final and last_attempt.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED}:
+    had_no_effect = last_attempt.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED}
+    if had_no_effect and not last_attempt.retryable:
         return Fail(step.position, _describe_last_attempt(attempts), cause)
-    attempt_count = last_attempt.number - reviewed_count
+
+    attempt_count = last_attempt.number - attempts_before_retry
     if attempt_count >= step.max_attempts:
         return AskOperator(step.position, _describe_exhausted_retries(attempts, attempt_count), cause)
     if last_attempt.retry_at and now < last_attempt.retry_at:
@@ -275,21 +293,25 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
     Once all are undone, the run fails. An unattended drill always undoes its steps, so it can still succeed.
     """
     for step in sorted(run.steps, key=lambda step: step.position, reverse=True):
-        if not _needs_undo(step):
-            continue
-        for part in step.parts:
-            was_applied = _has_effect(step.attempts.get(part, ()))
-            undo_attempts = step.undo_attempts.get(part, ())
-            if not was_applied or _has_effect(undo_attempts):
-                continue
-            decision = _decide_attempt(step, undo_attempts, now, Undo(step.position, part))
-            if isinstance(decision, Fail):  # a failed undo leaves the change in place
-                return AskOperator(step.position, decision.message, decision.cause)
-            return decision
-        return VerifyUndo(step.position)
+        if _needs_undo(step):
+            return _decide_step_undo(step, now)
     if run.is_unattended_drill:
         return _finish_after_cleanup(run, now, _decide_drill_result(run))
     return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, _get_compensation_reason(run)))
+
+
+def _decide_step_undo(step: StepSnapshot, now: datetime) -> Decision:
+    """Undo the step's next applied part, such as one feature flag. Once none is left, verify the undo."""
+    for part in step.parts:
+        was_applied = _has_effect(step.attempts.get(part, ()))
+        undo_attempts = step.undo_attempts.get(part, ())
+        if not was_applied or _has_effect(undo_attempts):
+            continue
+        decision = _decide_attempt(step, undo_attempts, now, Undo(step.position, part))
+        if isinstance(decision, Fail):  # a failed undo leaves the change in place
+            return AskOperator(step.position, decision.message, decision.cause)
+        return decision
+    return VerifyUndo(step.position)
 
 
 def _get_compensation_reason(run: RunSnapshot) -> str:

@@ -122,19 +122,19 @@ class PlanDraft:
 def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = True) -> PlanDraft:
     """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
     is_rollback = proposal_input.definition.kind == "rollback"
-    schema_verdict = SchemaVerdict(proposal_input.target.version)
+    schema_verdict = SchemaVerdict(proposal_input.target.version)  # only a rollback's schema compatibility is assessed
     if is_rollback:
         schema_verdict = assess_target(proposal_input.target, proposal_input.previous)
     reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
     environment = proposal_input.environment
-    definition, omitted = _select_steps(proposal_input, schema_verdict.migrations, reverted)
+    definition, omitted_steps = _select_steps(proposal_input, schema_verdict.migrations, reverted)
     definition, skipped_checks = skip_url_checks(definition, environment)
     proposal_input = replace(proposal_input, definition=definition)
 
-    values = build_placeholder_values(proposal_input)
+    placeholder_values = build_placeholder_values(proposal_input)
     readings: list[PartReading] = []  # `plan_step` adds an entry for each item whose provider state must be read
     steps = [
-        plan_step(environment, step, position, values, readings)
+        plan_step(environment, step, position, placeholder_values, readings)
         for position, step in enumerate(definition.steps, start=1)
     ]
     add_identity_parameters(readings, (proposal_input.previous, proposal_input.target))
@@ -142,9 +142,9 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     findings = _check_providers(proposal_input, steps, readings, check_preconditions=check_preconditions)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)
-    production_roles = get_production_roles(environment)
-    in_production = has_changing_step(steps, production_roles)
-    if in_production:
+    production_roles = get_production_roles(environment)  # the connection roles, like "hosting", that reach production
+    changes_production = has_changing_step(steps, production_roles)
+    if changes_production:
         reject_drill_playbook(definition, environment)
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
@@ -155,10 +155,10 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     )
     applicable_steps.validate_toggles(steps)
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
-    losses = _collect_losses(definition, reverted, steps, values, schema_verdict.loss)
+    losses = _collect_losses(definition, reverted, steps, placeholder_values, schema_verdict.loss)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirm = environment.service.slug if losses or is_destructive else ""  # the text that approvers must type
-    policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)
+    policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production)
 
     document: PlanDocument = {
         **_build_header(proposal_input),
@@ -171,12 +171,12 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     # Optional keys are omitted when empty, so that plans without them keep their hash.
     if risks := _collect_risks(steps):
         document["risks"] = risks
-    if in_production:
+    if changes_production:
         # Postgres requires an approval for a production change, unless this names a rule that waives it.
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
     if is_rollback and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
-    _add_playbook_sections(document, proposal_input, [*omitted, *skipped_checks], values)
+    _add_playbook_sections(document, proposal_input, [*omitted_steps, *skipped_checks], placeholder_values)
     canonical = to_canonical_json(document)
     return PlanDraft(canonical, policy_decision, losses, confirm, steps, findings, group_observations(readings))
 
@@ -220,18 +220,22 @@ def _check_providers(
     checked_steps = steps if check_preconditions else ()
     read_policy = proposal_input.read_policy
     read_policy.authorise_readings(readings)
+    # The preconditions run in the background during this block, and their findings are filled in when it ends.
     with evaluate_preconditions(checked_steps, read_policy) as precondition_findings:
         observation_findings = observe_all(readings)
     _require_feasible(readings)
-
-    # Steps that send a message are marked "rendered_when_sent". If one could not be read, it has no finding yet,
-    # but approvers must know that it cannot be sent.
-    message_readings = [reading for reading in readings if reading.spec.get("rendered_when_sent")]
-    for reading in message_readings:
-        if reading.skip_reason and not reading.findings:
-            text = f"Step {reading.spec['position']}: {reading.skip_reason}"
-            observation_findings.append({"level": "warning", "text": text})
+    observation_findings += _list_message_warnings(readings)
     return [*list_runner_warnings(environment, steps), *target_warnings, *precondition_findings, *observation_findings]
+
+
+def _list_message_warnings(readings: Sequence[PartReading]) -> list[Finding]:
+    """Warn approvers about each message step that cannot be sent, unless it already has a finding."""
+    warnings: list[Finding] = []
+    for reading in readings:
+        is_message_step = reading.spec.get("rendered_when_sent")
+        if is_message_step and reading.skip_reason and not reading.findings:
+            warnings.append({"level": "warning", "text": f"Step {reading.spec['position']}: {reading.skip_reason}"})
+    return warnings
 
 
 def _select_steps(
@@ -239,6 +243,7 @@ def _select_steps(
 ) -> StepSelection:
     """Select the playbook steps whose conditions hold, and add the automatic error rate and tracking issue steps."""
     environment = proposal_input.environment
+    # Only a rollback reverts migrations. With None, conditions test the live release's own migrations instead.
     migrations = migrations_since if proposal_input.definition.kind == "rollback" else None
     incident = scope.focus_on(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(
@@ -273,7 +278,7 @@ def _evaluate_start_policy(
         procedure=definition.slug,
         scopes=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
         impacts=incident.impacts | get_step_impacts(steps, losses),
-        # This flag requires a second person. An automatic run does not need it, because it always requires approval.
+        # `changes_production` forces a second person's approval, which an automatic run always needs anyway.
         changes_production=in_production and not proposal_input.automatic,
     )
     default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.severity)

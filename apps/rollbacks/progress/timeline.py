@@ -119,6 +119,7 @@ def _query_events(rollback: Rollback) -> Any:
     is_run_event = Q(subject_kind="rollback", subject_id=str(rollback.pk)) & ~Q(kind__in=HIDDEN_KINDS)
     is_approval_event = Q(kind__in=APPROVAL_KINDS, subject_id=str(rollback.approval_request_id))
     is_context_event = Q(kind__in=CONTEXT_KINDS) & _build_context_filter(rollback)
+    # An event gets its sequence number (`seq`) only at commit.
     return Event.objects.for_incident(rollback.incident_id).filter(
         is_run_event | is_approval_event | is_context_event, seq__isnull=False
     )

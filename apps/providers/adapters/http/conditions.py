@@ -83,11 +83,12 @@ def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str,
     These are compared later to detect drift. Raises ProviderError if an expected JSON body or field is missing.
     """
     facts: dict[str, object] = {}
-    if get_expected_statuses(condition) or response.status in NOT_FOUND_STATUSES:
+    is_not_found = response.status in NOT_FOUND_STATUSES  # the status then stands in for the missing JSON fields
+    if get_expected_statuses(condition) or is_not_found:
         facts["status"] = response.status
     if condition.get("contains"):
         facts["contains"] = _body_contains(response, condition["contains"])
-    if condition.get("json") is not None and response.status not in NOT_FOUND_STATUSES:
+    if condition.get("json") is not None and not is_not_found:
         facts.update(_extract_leaves(response.json(), expected=condition["json"], path=""))
     return facts
 

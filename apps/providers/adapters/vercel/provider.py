@@ -143,8 +143,8 @@ class Vercel(BaseHostingProvider):
         traffic = rolling_release.fetch_traffic(access)
         live = replace(
             production.live,
-            moving_to=production.live.moving_to or traffic.canary_id,
-            shares=traffic.shares,
+            moving_to=production.live.moving_to or traffic.canary_id,  # the deployment that is rolling out
+            shares=traffic.shares,  # the traffic split between deployments
             by_hand=production.manual_promotion,
         )
         return live, production.pinned
