@@ -88,12 +88,8 @@ class ScriptTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _is_switch_unfinished(self, current: str, context: JobContext) -> bool:
-        """Return whether the last rollback command targeted the `current` release but has not exited successfully.
-
-        A marker file holds the target until the command succeeds. It is deleted here if another release is current and
-        the command's timeout has passed.
-        """
-        marker = context.state_directory / UNFINISHED_FILE
+        """Return whether a rollback to the `current` release started but has not succeeded. Deletes a stale marker."""
+        marker = context.state_directory / UNFINISHED_FILE  # names the rollback's release until its command succeeds
         try:
             attempted_release = marker.read_text()
             age_seconds = time.time() - marker.stat().st_mtime
@@ -103,7 +99,7 @@ class ScriptTarget:
             return False
         if current == attempted_release:
             return True
-        if age_seconds > self.timeout_seconds:
+        if age_seconds > self.timeout_seconds:  # that command can no longer be running
             marker.unlink(missing_ok=True)
         return False
 

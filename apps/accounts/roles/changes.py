@@ -136,8 +136,7 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
     requested_permissions = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
     added_permissions = set(requested_permissions) - set(current_permissions)
     reject_self_escalation(by, role, added_permissions)
-    # Only what people would really gain needs approval: nothing for an unused role, and no permission that the role
-    # already has organisation-wide.
+    # Approval covers only real gains: not permissions that the role has organisation-wide, nor any if it is unused.
     gained_permissions = _get_effective_gain(role, added_permissions - set(role.permission_codes))
 
     # `apply_approved_grant` receives these arguments once the change is approved.

@@ -42,7 +42,7 @@ def create_document(request: Request) -> HttpResponse:
             request.organisation, by=request.person, data=form.read(), name=form.file_name
         )
     except ApplicationError as error:
-        if error.status not in SHOWN_IN_PLACE:
+        if error.status not in SHOWN_IN_PLACE:  # only conflicts and validation errors are shown on the form
             raise
         form.add_error(None, error.message)
         return render(request, "playbooks/new_document.html", {"form": form}, status=error.status)
@@ -92,7 +92,7 @@ def _apply_form(request: Request, id: UUID, form: ChoicesForm | CorrectionForm, 
         changes = form.get_changes()
         document = document_import.choose(document, by=request.person, changes=changes)
     except ApplicationError as error:
-        if error.status not in SHOWN_IN_PLACE:
+        if error.status not in SHOWN_IN_PLACE:  # only conflicts and validation errors are shown on this page
             raise
         return _render_document(request, document, state, error)
     if request.headers.get("HX-Request"):

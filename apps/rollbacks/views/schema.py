@@ -116,18 +116,17 @@ def _build_report(request: Request, environment: Environment) -> SchemaReport:
 
 
 def _list_statements(environment: Environment, report: SchemaReport) -> dict[str, str]:
-    """Return the labels of the exemptions that would change the report, by form value."""
+    """Return the statements that a user can make to dismiss the report's schema warnings, as form value → label."""
     if not exemptions.has_database_connection(environment):
         is_recorded = exemptions.is_recorded_without_database(environment)
         return {} if is_recorded else {ExemptionKind.NO_DATABASE.value: "This environment has no database"}
     statements = {}
-    for assessed in report.changes:
-        if not (assessed.may_break or assessed.is_unknown):
-            continue
-        if assessed.is_about_history:  # a change to the table of applied migrations
+    risky_findings = [finding for finding in report.changes if finding.may_break or finding.is_unknown]
+    for finding in risky_findings:
+        if finding.is_about_history:  # a change to the table of applied migrations
             statements[ExemptionKind.NO_STARTUP_MIGRATIONS.value] = f"{report.target} runs no migrations at start-up"
             continue
-        for key in assessed.change.affected_keys:
+        for key in finding.change.affected_keys:  # each identifies a schema object, such as a table or a column
             statements[key] = f"{report.target} does not use {get_object_name(key)}"
     return statements
 

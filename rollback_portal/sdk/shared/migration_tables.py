@@ -73,7 +73,7 @@ class StrictTool:
     accepts_higher_versions: bool = False
 
     def list_refused_entries(self, old_entries: Sequence[str], new_entries: Sequence[str]) -> list[str]:
-        """Return the migrations in `new_entries` that make the tool fail when the code contains only `old_entries`."""
+        """Return the applied migrations (`new_entries`) that break the tool in code that knows only `old_entries`."""
         if not self.accepts_higher_versions:
             return list(new_entries)
         # The tool tolerates unknown versions above the latest one that it knows, but not those below.

@@ -25,16 +25,20 @@ class Target:
 
 
 def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal) -> Target:
-    """Return the task definition to deploy for a release, with a refusal, a warning or a reason to deploy a copy.
-
-    A copy is needed if the definition is inactive, or to pin the release's digest because the tag now names another
-    image. A failure to read the registry (ECR) is only a warning, because it must not block a rollback.
-    """
-    definitions = details.list_definitions(goal.reference)
+    """Return the task definition to deploy for a release: its most recently deployed one, preferably active."""
+    definitions = details.list_definitions(goal.reference)  # most recently deployed first
     if not definitions:
         return Target({}, refusal=f"The task definition of {goal.label} has been deleted.")
     active_definitions = [candidate for candidate in definitions if candidate["status"] == "ACTIVE"]
     definition = active_definitions[0] if active_definitions else definitions[0]
+    return _check_definition(access, details, goal, definition)
+
+
+def _check_definition(access: ConnectionConfig, details: ServiceDetails, goal: Goal, definition: Json) -> Target:
+    """Check that the task definition can still deploy the release's image.
+
+    If it is inactive, or its tag has moved to another image, set `copy_reason` so that a corrected copy is deployed.
+    """
     image = get_container(definition["containerDefinitions"], details.container_name)["image"]
     repository, tag, digest_in_definition = split_image(image)
     tag = tag or "latest"
@@ -45,13 +49,13 @@ def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal)
     has_tag_moved = bool(rollout_digests) and rollout_digests[-1] != release_digest
     warning = ""
     try:
-        tags = fetch_tags(access, repository, tag=tag, digest=release_digest)
-    except ProviderError as error:
+        registry_tags = fetch_tags(access, repository, tag=tag, digest=release_digest)
+    except ProviderError as error:  # an unreadable registry must not block a rollback
         warning = f"The portal could not confirm that the image still exists and has the same tag. {error}"
     else:
-        if tags is None:
+        if registry_tags is None:
             return Target(definition, refusal=f"The image of {goal.label} is no longer available in Amazon ECR.")
-        has_tag_moved = has_tag_moved or tag not in tags
+        has_tag_moved = has_tag_moved or tag not in registry_tags
     if not release_digest:
         warning = f"ECS recorded no digest for {goal.label}, so its tag may now name another image. {warning}".strip()
 
@@ -59,6 +63,6 @@ def choose_target(access: ConnectionConfig, details: ServiceDetails, goal: Goal)
     can_pin_digest = bool(release_digest) and not digest_in_definition
     if has_tag_moved and can_pin_digest:
         copy_reason = f"The tag “{sanitise_text(tag)}” no longer names the image of {goal.label}."
-    elif not active_definitions:
+    elif definition["status"] != "ACTIVE":
         copy_reason = f"The task definition of {goal.label} is inactive."
     return Target(definition, copy_reason, warning)

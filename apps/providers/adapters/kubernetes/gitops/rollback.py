@@ -74,7 +74,7 @@ class HoldPlan:
             f"{controller.title} may resume syncing within seconds, which reverts the rollback. It is a parent "
             f"application that the portal cannot suspend. {controller.reason}"
             for controller in self.controllers.unreachable
-            if controller.depth > 0
+            if controller.depth > 0  # manages another controller, not the workload itself
         ]
         for target in self.controllers.targets:
             if target.is_active or target.is_suspended_by_portal:  # not if someone else has suspended it
@@ -83,19 +83,22 @@ class HoldPlan:
 
     def list_warnings(self) -> list[str]:
         """Describe each GitOps controller that the step suspends or resumes, and each one that it cannot reach."""
-        describe = _describe_hold if self.suspending else describe_release
-        warnings = [describe(target) for target in reversed(self.pending)]  # closest to the workload first
-        for controller in self.controllers.unreachable:
-            if not self.suspending:
+        innermost_first = reversed(self.pending)
+        if not self.suspending:
+            warnings = [describe_release(target) for target in innermost_first]
+            for controller in self.controllers.unreachable:
                 warnings.append(f"This step does not resume {controller.title}. {controller.reason}")
-            elif controller.depth == 0:  # it manages the workload itself; its parents are reported as risks
+            return warnings
+
+        warnings = [_describe_hold(target) for target in innermost_first]
+        for controller in self.controllers.unreachable:
+            manages_workload_directly = controller.depth == 0
+            if manages_workload_directly:  # list_risks() reports the others
                 warnings.append(
                     f"{controller.title} may revert this step within seconds. {controller.reason} Suspend syncing "
                     "there first, or revert the change in Git."
                 )
-        if self.suspending:
-            warnings += self.controllers.warnings
-        return warnings
+        return [*warnings, *self.controllers.warnings]
 
     def list_operations(self, attempt: AttemptContext) -> list[Operation]:
         """Return the requests that acquire or release the holds."""
@@ -113,27 +116,33 @@ def check(controllers: Controllers) -> list[Finding]:
     """Check whether a rollback could suspend and later resume the GitOps controllers. Raises ProviderError."""
     access = controllers.access
     plan = HoldPlan(controllers, suspending=True)
-    findings = [Finding("error", refusal, "rights") for refusal in plan.list_refusals()]
-
-    # If the Argo CD namespace is configured, an unreachable controller means that the setting does not work.
-    level = "error" if access.settings.get(argo_cd.NAMESPACE_SETTING) else "warning"
-    for controller in controllers.unreachable:
-        # Unreachable parents (depth > 0) are listed as risks below, and blocking controllers as errors above.
-        is_reported_elsewhere = controller.depth > 0 or controller.blocks_rollback
-        if not is_reported_elsewhere:
-            message = f"{controller.title} cannot be reached and may revert a rollback. {controller.reason}"
-            findings.append(Finding(level, message, "gitops"))
-    findings += [Finding("warning", risk, "gitops") for risk in plan.list_risks()]
+    findings = [Finding("error", refusal, code="rights") for refusal in plan.list_refusals()]
+    findings += _check_unreachable(controllers)
+    findings += [Finding("warning", risk, code="gitops") for risk in plan.list_risks()]
 
     for target in controllers.targets:
-        findings += [Finding("warning", refusal, "gitops") for refusal in target.list_resume_refusals(access)]
+        findings += [Finding("warning", refusal, code="gitops") for refusal in target.list_resume_refusals(access)]
         if target.is_suspended_by_portal:
             message = f"{target.title} is suspended for {format_holders(sorted(target.holds))}."
-            findings.append(Finding("warning", message, "pinned"))
+            findings.append(Finding("warning", message, code="pinned"))
 
     titles = [target.title for target in controllers.targets if target.is_active]
     if titles and not findings:
-        return [Finding("ok", f"A rollback can suspend {', '.join(titles)}.", "gitops")]
+        return [Finding("ok", f"A rollback can suspend {', '.join(titles)}.", code="gitops")]
+    return findings
+
+
+def _check_unreachable(controllers: Controllers) -> list[Finding]:
+    """Report the unreachable GitOps controllers, except parent and blocking ones, which `HoldPlan` reports."""
+    # If the Argo CD namespace is configured, an unreachable controller means that the setting does not work.
+    level = "error" if controllers.access.settings.get(argo_cd.NAMESPACE_SETTING) else "warning"
+    findings = []
+    for controller in controllers.unreachable:
+        is_parent = controller.depth > 0  # manages another controller, not the workload itself
+        if is_parent or controller.blocks_rollback:
+            continue
+        message = f"{controller.title} cannot be reached and may revert a rollback. {controller.reason}"
+        findings.append(Finding(level, message, code="gitops"))
     return findings
 
 
@@ -159,41 +168,45 @@ def build_operation(
 
 
 def run_operations(*operations: Operation) -> Outcome:
-    """Run operations in sequence. Each returns its outcome, or None if it had nothing to send.
-
-    If a read fails after an earlier operation has written, the result is a partial change that can be retried.
-    """
-    sent: list[Outcome] = []
+    """Run operations until one fails, and combine their outcomes. Each returns None if it had nothing to send."""
+    has_sent_request = False
 
     def run(operation: Operation) -> Outcome | None:
+        nonlocal has_sent_request
         try:
             outcome = operation()
         except (NotSentError, ResponseLostError, InvalidResponseError):
             raise  # the caller classifies these subclasses of ProviderError
         except ProviderError as error:
-            if not sent:
+            if not has_sent_request:
                 raise
+            # A read failed after an earlier operation made a change, so report a partial change that can be retried.
             return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
         if outcome is not None:
-            sent.append(outcome)
+            has_sent_request = True
         return outcome
 
-    def confirm_no_change() -> Outcome | None:
-        return None if sent else Outcome(OutcomeKind.SUCCEEDED, "The holds were already in the requested state.")
+    def succeed_if_nothing_sent() -> Outcome | None:
+        if has_sent_request:
+            return None
+        return Outcome(OutcomeKind.SUCCEEDED, "The holds were already in the requested state.")
 
     tracked_operations = [partial(run, operation) for operation in operations]
-    return outcomes.run_in_sequence(*tracked_operations, confirm_no_change)
+    return outcomes.run_in_sequence(*tracked_operations, succeed_if_nothing_sent)
 
 
 def _describe_hold(target: HoldTarget) -> str:
-    """Explain to approvers why and how the step suspends a GitOps controller."""
+    """Explain to approvers why and how the step suspends a GitOps controller.
+
+    Each rolled-back workload places a hold on its controller, which stays suspended while it has any.
+    """
     if target.is_active:  # not suspended yet
-        is_parent = target.depth > 0
-        cause = "would undo that suspension" if is_parent else "would revert this step"
+        manages_other_controller = target.depth > 0
+        cause = "would undo that suspension" if manages_other_controller else "would revert this step"
         text = (
             f"{target.title} {cause}, so it is suspended until you hand control back to Git. {target.describe_scope()}"
         )
-    elif target.needs_hold:
+    elif target.needs_hold:  # suspended, but only for other workloads
         text = (
             f"{target.title} is already suspended for {format_holders(sorted(target.holds))}. This step adds a hold, "
             f"and syncing resumes when the last one is released. {target.describe_scope()}"
@@ -206,18 +219,18 @@ def _describe_hold(target: HoldTarget) -> str:
 
 
 def _hold(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Outcome | None:
-    """Suspend the controller. If it was syncing, return a retry-later outcome, as that sync could undo a rollback.
-
-    Returns None if there was nothing to do.
-    """
-    outcome = target.acquire(access, attempt)
+    """Suspend a GitOps controller. Return the outcome, or None if there was nothing to do."""
+    outcome = target.acquire(access, attempt)  # None if no request was needed
     has_failed = outcome is not None and outcome.kind is not OutcomeKind.SUCCEEDED
     if has_failed or not target.is_syncing:
         return outcome
+
+    # A sync that is still running could undo the rollback, so have the step retried after it has stopped.
     message = f"Waiting for {target.title} to stop its sync."
     if outcome is not None:
         message = f"{outcome.message} {message}"
-    return replace(build_wait(message, TERMINATION_DELAY_SECONDS), partial=outcome is not None)
+    has_made_change = outcome is not None
+    return replace(build_wait(message, TERMINATION_DELAY_SECONDS), partial=has_made_change)
 
 
 @dataclass(frozen=True)
@@ -258,17 +271,17 @@ class _StepWithHolds:
         plan = self._plan(access, call)
         if refusals := plan.list_refusals():
             return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
-        operations = plan.list_operations(attempt)
-        if not operations:
+        controller_operations = plan.list_operations(attempt)
+        if not controller_operations:
             return self.handler.apply(access, call, attempt)
         # Observe first: this raises if the target revision is gone, so that nothing is suspended needlessly.
         observation = self.handler.observe(access, call, attempt)
-        if observation.state is ObservedState.DESIRED:
-            return run_operations(*operations)
+        if observation.state is ObservedState.DESIRED:  # the workload itself needs no change
+            return run_operations(*controller_operations)
         change_workload = partial(self.handler.apply, access, call, attempt)
         if plan.suspending:
-            return run_operations(*operations, change_workload)
-        return run_operations(change_workload, *operations)
+            return run_operations(*controller_operations, change_workload)
+        return run_operations(change_workload, *controller_operations)
 
     def _plan(self, access: ConnectionConfig, call: ActionCall) -> HoldPlan:
         return HoldPlan(self.find_controllers(access), suspending=call.action == ROLLBACK.name)
