@@ -122,12 +122,14 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
     evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
 
-    # Completions record the results set by people. After an issue tracker closes the item, any result is a change.
-    if latest_completion := item.completions.first():
-        if not item.is_closed_externally and _is_duplicate(latest_completion, by, result, note, evidence):
-            return latest_completion
-    elif result == UNDONE and not item.is_closed_externally:  # reopening an item that was never closed
-        raise InvalidInputError("This item is already open.", field="result")
+    latest_completion = item.completions.first()  # the last result that a person set
+    if latest_completion is None:
+        is_reopening_open_item = result == UNDONE and not item.is_closed_externally
+        if is_reopening_open_item:
+            raise InvalidInputError("This item is already open.", field="result")
+    # If an issue tracker has closed the item since, repeating the last result is a real change.
+    elif not item.is_closed_externally and _is_duplicate(latest_completion, by, result, note, evidence):
+        return latest_completion
 
     apply_result(item, result)
     item.save(update_fields=["state"])

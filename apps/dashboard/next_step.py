@@ -74,28 +74,30 @@ def _build_proposal_step(incident: Incident, rollback_target: Target, health: He
 def _get_remaining_environment_step(incident: Incident, person: Person | None, health: Health) -> NextStep | None:
     """Suggest rolling back the environments that are still affected, or resolving if all have recovered.
 
-    Return None if the caller's ordinary single-environment step applies.
+    Return None if no environment is mitigated yet and at most one can be rolled back, or if all are mitigated.
     """
     statuses = list_statuses(incident)
-    if not health.breaches and all(status.affected.recovered_at for status in statuses):
+    is_healthy = not health.breaches  # no metric exceeds its threshold
+    if is_healthy and all(status.affected.recovered_at for status in statuses):
         text = "Every affected environment is marked as recovered."
         url = f"{incident.get_absolute_url()}#resolve"
         step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
         return _restrict_to_permitted(person, DECLARE, incident, step)
+
     remaining = [status.environment for status in statuses if not status.is_mitigated]
-    permitted = [environment for environment in remaining if person is None or may(person, PROPOSE, environment)]
+    proposable = [environment for environment in remaining if person is None or may(person, PROPOSE, environment)]
     is_partly_mitigated = 0 < len(remaining) < len(statuses)
     if is_partly_mitigated:
         title = f"{len(remaining)} of {len(statuses)} environments still affected"
     else:
         title = f"{len(remaining)} environments affected"
 
-    if len(permitted) > 1:
+    if len(proposable) > 1:
         return NextStep(
             title,
             "Roll them back under one approval, in parallel or in stages. You choose the order and targets next.",
             url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
-            action=f"Propose rollback of {len(permitted)} environments",
+            action=f"Propose rollback of {len(proposable)} environments",
             icon="undo-2",
         )
     if not is_partly_mitigated:

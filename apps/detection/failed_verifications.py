@@ -65,18 +65,17 @@ def register_failure_notifier(notifier: FailureNotifier) -> None:
 
 @transaction.atomic
 def handle_failure(deployment: Deployment) -> None:
-    """Queue notifications of a failed verification, and schedule the environment's trigger monitors (watches) now.
+    """Queue notifications of a failed verification, and have the environment's automatic rollback monitors run now.
 
-    A watch then starts any pre-approved rollback. Call this in the transaction that stores the failure: it only writes
-    rows for workers to pick up, so the failure and the follow-up work commit together. Idempotent.
+    Call this in the transaction that stores the failure, so that the follow-up work commits with it. Idempotent.
     """
     failure = find_failure(deployment)
     if failure is None:
         return
-    notify = _notifier.get()
+    notify = _notifier.get()  # registered by another app
     notify(failure)
     watches = Watch.objects.filter(environment=deployment.environment_id, ended_at=None)
-    # Skip locked watches rather than wait. They see the failure at their next regular poll.
+    # A watch is one such monitor. Skip locked ones rather than wait: they see the failure at their next regular poll.
     unlocked_watches = watches.order_by().select_for_update(skip_locked=True, no_key=True)
     Watch.objects.filter(pk__in=unlocked_watches.values("pk")).update(next_check_at=Now())
 
@@ -94,8 +93,9 @@ def find_live_failure(environment: Environment) -> VerificationFailure | None:
     failure = find_failure(environment.live) if environment.live else None
     if failure is None:
         return None
-    later_marks = filter_events(failure.deployment, events.MARKED_GOOD).filter(occurred_at__gt=failure.failed_at)
-    return None if failure.deployment.good and later_marks.exists() else failure
+    later_good_marks = filter_events(failure.deployment, events.MARKED_GOOD).filter(occurred_at__gt=failure.failed_at)
+    is_overruled = failure.deployment.good and later_good_marks.exists()
+    return None if is_overruled else failure
 
 
 def resolve_failure_target(environment: Environment, incident: Incident, *, allow_unverified: bool) -> Deployment:

@@ -61,11 +61,9 @@ class TriggerState:
 def evaluate_trigger(
     trigger: Trigger, reading: MetricReading, previous: TriggerState | None, now: datetime
 ) -> TriggerState:
-    """Return the trigger's state after a new reading.
+    """Return the trigger's state after a new reading. It is met after `for_minutes` above its threshold (a breach).
 
-    A breach is a series of readings above the threshold; the state stores its first (`since`) and latest (`high_at`)
-    time. The trigger is met once the breach has lasted `for_minutes`. A missing value never meets the trigger, but ends
-    the breach only after MAX_READING_GAP.
+    The state's `since` and `high_at` are the times of the first and the latest reading of the current breach.
     """
     # Carry over the previous breach, unless its last reading above the threshold is too old.
     breach_start = None
@@ -74,9 +72,9 @@ def evaluate_trigger(
         breach_start = previous.since
         last_breach_at = previous.high_at
 
-    if reading.value is None or reading.threshold is None:
+    if reading.value is None or reading.threshold is None:  # missing data neither ends nor extends the breach
         return TriggerState(reading.text, now, value=None, since=breach_start, high_at=last_breach_at)
-    if reading.value <= reading.threshold:
+    if reading.value <= reading.threshold:  # ends any breach
         return TriggerState(reading.text, now, reading.value)
     breach_start = breach_start or now
     breach_duration = now - breach_start + reading.window  # the first reading already covered one window
@@ -88,7 +86,7 @@ def get_trigger_key(trigger: Trigger) -> str:
     """Return a hash that identifies a trigger across edits to the rest of its playbook."""
     attributes = asdict(trigger)
     attributes["text"] = ""  # rewording a trigger must not change its key
-    if not trigger.parameters:
+    if not trigger.parameters:  # hash an empty field as if it were absent
         del attributes["parameters"]
     canonical = json.dumps(attributes, sort_keys=True, default=str)
     return hashlib.sha256(canonical.encode()).hexdigest()[:16]

@@ -43,7 +43,7 @@ def confirm(playbook: Playbook, *, by: Person) -> Playbook:
     """
     permissions.may_edit(by, playbook).raise_if_denied()
     _lock_playbook(playbook)
-    playbook = Playbook.objects.select_related("published").get(pk=playbook.pk)
+    playbook = Playbook.objects.select_related("published").get(pk=playbook.pk)  # reload under the lock
     if playbook.published is None:
         raise ApplicationError("This playbook has no published revision to review.")
     playbook.review_due_at = get_next_review_at(library.get_definition(playbook.published), database_now())

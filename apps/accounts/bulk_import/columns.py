@@ -58,7 +58,7 @@ class Column:
 
     @cached_property
     def ranks(self) -> dict[str, int]:
-        """Each accepted heading's rank, 0 being best. The column's name is first, unless `aliases` positions it."""
+        """The preference for each accepted heading, 0 being best. The column's name leads unless it is an alias too."""
         headings = [*self.aliases, *self.ambiguous_aliases]
         if self.name not in self.aliases:
             headings.insert(0, self.name)
@@ -105,21 +105,21 @@ def select_positions(
 def _select_column_positions(
     column: Column, matches: Sequence[HeadingMatch], rows: Sequence[Sequence[str]]
 ) -> list[int]:
-    """Choose which of the file's columns supply an import column, and return their positions.
+    """Return the positions of the file's columns from which to read the importer's field `column`.
 
-    `matches` are the matching headings, best first. An ambiguous heading could also mean something else, so it is used
-    only if its cells are mostly valid for the import column.
+    `matches` are the headings that fit the field, best first. An ambiguous heading could also mean something else, so
+    it is used only if most of its cells are valid for the field.
     """
     with_valid_cells = [match.position for match in matches if _is_suitable(column, match.position, rows)]
     with_unambiguous_heading = [match.position for match in matches if not column.is_ambiguous(match.rank)]
-    if column.selection is Selection.ALL:
+    if column.selection is Selection.ALL:  # the field combines several columns, such as “Status” and “Suspended”
         return list(dict.fromkeys(with_unambiguous_heading + with_valid_cells))  # deduplicated, in order
     if not with_valid_cells:
         return with_unambiguous_heading[:1]  # read the best match anyway, to report its errors
     if column.selection is Selection.FIRST_VALUE:  # each row uses its first non-empty cell
         used_positions = {_find_first_filled_position(row, with_valid_cells) for row in rows}
         return [position for position in with_valid_cells if position in used_positions]
-    return with_valid_cells[:1]
+    return with_valid_cells[:1]  # only the best match
 
 
 def _find_first_filled_position(row: Sequence[str], positions: Sequence[int]) -> int | None:
@@ -141,7 +141,7 @@ def normalise_heading(heading: str) -> str:
 
 
 def _match_headings(headings: Sequence[str], columns: Sequence[Column]) -> list[list[HeadingMatch]]:
-    """Return one list of matching headings per column, best first.
+    """Return, for each column that the importer expects, the file's headings that match it, best (lowest rank) first.
 
     A column with `has_zone` also matches a heading that includes a time zone, such as `deployed_at_utc`.
     """

@@ -82,8 +82,7 @@ def is_offer_key(key: str) -> bool:
 def build_requested_offer(key: str, name: str, script: Script, surroundings: Surroundings) -> Offer | None:
     """Return an offer to automate the manual step `name` with the action `key`, which the author has chosen.
 
-    If the step always runs commands that match the action, only those are replaced, even if they are not equivalent.
-    Otherwise the whole step is. Returns None if the action cannot be chosen or the step is too long to replace.
+    Returns None if the action cannot be chosen or the step is too long to replace.
     """
     offer = REQUESTABLE_OFFERS.get(get_standard_name(key))
     if offer is None or len(script.markdown) > MAX_REPLACED_LENGTH:
@@ -91,9 +90,10 @@ def build_requested_offer(key: str, name: str, script: Script, surroundings: Sur
     matches = {index: match for index, match in script.matches.items() if match.declaration.use == key}
     is_conditional = any(script.invocations[index].is_conditional for index in matches)
     if matches and not is_conditional:
+        # Replace only the matching commands. The author chose the action, so they need not be exactly equivalent.
         return build_offer(script, matches, surroundings)
 
-    # Use the action's standard steps, with the chat channel or feature flag that the text names, if any.
+    # Replace the whole step with the action's defaults, and any chat channel or feature flag that the text names.
     parameters = _find_parameters(key, f"{name}\n{script.markdown}")
     if not parameters:
         return offer

@@ -53,9 +53,9 @@ def block_to_text(block: Block) -> str:
 
 
 def strip_markdown(text: str) -> str:
-    """Flatten Markdown to one line. Nested items follow their parent, and code is kept verbatim without comments."""
+    """Flatten Markdown to one line. For example, "Check" with the nested items "a" and "b" becomes "Check: a, b"."""
     parts: list[str] = []
-    in_list = False
+    in_list = False  # True after the first nested item or line of code
     for line in _iter_content_lines(text):
         is_nested_item = line.is_item and bool(parts)
         if line.is_code or is_nested_item:
@@ -67,7 +67,10 @@ def strip_markdown(text: str) -> str:
 
 
 def _add_separator(text: str, *, before_code: bool, in_list: bool) -> str:
-    """Punctuate the end of `text` so that a list item or a line of code can follow on the same line."""
+    """Punctuate the end of `text` so that a list item or a line of code can follow on the same line.
+
+    A colon introduces the first one. After that (`in_list`), code follows a semicolon and an item follows a comma.
+    """
     if before_code and text.endswith("\\"):  # the same command continues
         return text.removesuffix("\\").rstrip()
     if text.endswith((":", ".", ",", "?")):

@@ -140,6 +140,7 @@ def _deploys_target(step: StepSpec, target: DeploymentRef) -> bool:
 
 
 def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> Title | None:
+    """Return the full and short title for the first step that reverts an environment variable, or None."""
     for step in steps:
         if get_standard_name(step["action"]) == "roll_back_variable":
             name = step["parameters"]["variable"]
@@ -149,6 +150,7 @@ def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> 
 
 
 def _build_code_title(service: str, steps: Steps) -> Title | None:
+    """Return the full and short title for the first step that resets a branch or reverts a pull request, or None."""
     for step in steps:
         parameters = step["parameters"]
         if step["action"] == "reset_branch":

@@ -115,7 +115,10 @@ def _build_responder_target(target_id: str, reference_type: str) -> dict[str, ob
 
 
 def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt: AttemptContext) -> object:
-    """Return the responder request with our marker, or None. Raises ProviderError if they are not exposed."""
+    """Return the responder request whose message contains this attempt's unique marker, or None.
+
+    Raises ProviderError if the incident has neither of the two fields in which PagerDuty lists such requests.
+    """
     incident = fetch_incident(access, incident_id)
     candidates = [dig(incident, "responder_requests"), dig(incident, "incidents_responders")]
     request_lists = [candidate for candidate in candidates if isinstance(candidate, list)]

@@ -79,7 +79,7 @@ class Railway(HostingProvider[Service]):
         """Ask Railway to redeploy the release in `goal`, unless it is already serving or being deployed."""
         if goal.is_requested(state):
             return
-        deployment_id = state.resource.rollback_ids.get(goal.reference)
+        deployment_id = state.resource.rollback_ids.get(goal.reference)  # the deployment to restore the release from
         if deployment_id is None:
             raise ProviderError(_describe_unavailable(goal))
         changes.send(
@@ -96,7 +96,7 @@ class Railway(HostingProvider[Service]):
         if goal.is_requested(state):  # already serving or being deployed
             return ResolvedParameters()
         service = state.resource
-        target_id = service.rollback_ids.get(goal.reference)
+        target_id = service.rollback_ids.get(goal.reference)  # the deployment to restore the release from
         if target_id is None:
             return ResolvedParameters(refusals=(_describe_unavailable(goal),))
         notes = []
