@@ -112,13 +112,13 @@ def _mark_components(
         )
     for service in services:
         own_components = [component for component in components if component.service_id == service.pk]
-        marks = incident.affected.filter(component__service=service)
-        components_changed = _replace_marks(incident, marks, "component", own_components)
-        impacts_changed = _set_impacts(marks, impacts)
+        impact_rows = incident.affected.filter(component__service=service)
+        components_changed = _replace_marks(incident, impact_rows, "component", own_components)
+        impacts_changed = _set_impacts(impact_rows, impacts)
         if not components_changed and not impacts_changed:
             continue
 
-        stored_impacts = dict(marks.values_list("component", "impact"))
+        stored_impacts = dict(impact_rows.values_list("component", "impact"))
         labels = [format_component(component.name, stored_impacts[component.pk]) for component in own_components]
         description = ", ".join(labels) or "none specified"
         if len(services) > 1:

@@ -135,6 +135,7 @@ def build_input(
             "The target release belongs to a different environment.", field="target", code="unknown_reference"
         )
 
+    # `previous` is the release that the run replaces. For a rollback, that can be one whose rollout is unfinished.
     previous = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     if definition.keeps_release and environment.live:
         # The playbook does not switch releases, so the live one is both the source and the target.
@@ -168,10 +169,11 @@ def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> Plan
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
     )
     break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
-    # Break-glass can override the approval of the start, but not that of a step.
-    reason = blockers.step
-    if not reason and not break_glass_allowed:
-        reason = blockers.start
+    # `blockers` explains why no one can approve the start or a step. Break-glass overrides only the start.
+    if break_glass_allowed:
+        reason = blockers.step
+    else:
+        reason = blockers.step or blockers.start
     if reason:
         raise ApplicationError(
             f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
@@ -412,6 +414,7 @@ def _request_approval(
     causes: Mapping[str, str] | None = None,
     group: RollbackGroup | None = None,
 ) -> ApprovalRequest:
+    """Request approval to start the plan. `causes` maps the people who triggered it to what they did."""
     return lifecycle.request_approval(
         organisation=proposal_input.requester.organisation,
         kind=START_APPROVAL_KIND,

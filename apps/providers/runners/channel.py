@@ -7,6 +7,7 @@ import threading
 import time
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from django.db import DatabaseError, IntegrityError, InterfaceError, transaction
 from django.db.models import Q
@@ -72,24 +73,16 @@ class DatabaseChannel:
         if attempt is None and not job.read_only:
             return JobResult(JobStatus.REJECTED, "A job that makes changes needs an approved attempt.")
 
-        job_timeout_seconds = min(job.timeout_seconds, MAX_JOB_SECONDS)
-        # The total wait covers getting permission to start, running the job and receiving its result.
-        permission_seconds = 0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()
-        total_wait_seconds = job_timeout_seconds + permission_seconds + RESULT_SECONDS
-        if attempt is not None:
-            total_wait_seconds = min(total_wait_seconds, attempt.deadline_seconds)
-            # Leave time for the result to arrive, but give the job at least half of the wait.
-            available_seconds = max(total_wait_seconds - RESULT_SECONDS, total_wait_seconds / 2)
-            job_timeout_seconds = min(job_timeout_seconds, available_seconds)
-        deadline = time.monotonic() + total_wait_seconds
+        limits = _compute_time_limits(job, attempt)
+        deadline = time.monotonic() + limits.wait_seconds
 
         attempt_id = attempt.attempt_id if attempt and not job.read_only else ""
         row = RunnerJob(id=new_id(), attempt_id=attempt_id)
-        changed = threading.Event()
-        with listener.subscribe(row.pk, changed.set):
+        row_changed = threading.Event()
+        with listener.subscribe(row.pk, row_changed.set):
             try:
                 with borrow_connection():
-                    self._enqueue(row, replace(job, timeout_seconds=job_timeout_seconds))
+                    self._enqueue(row, replace(job, timeout_seconds=limits.run_seconds))
             except JobRefusedError as error:
                 return error.result
             except (encryption.DecryptionError, encryption.EncryptionKeysError):
@@ -98,7 +91,7 @@ class DatabaseChannel:
             except (DatabaseError, InterfaceError) as error:  # even if stored, the job is never permitted to start
                 log_database_error(logger, error, f"Queueing runner job {row.pk}")
                 return JobResult(JobStatus.NOT_STARTED, DATABASE_ERROR_MESSAGE)
-            return JobWaiter(row, attempt, deadline).wait(changed)
+            return JobWaiter(row, attempt, deadline).wait(row_changed)
 
     def _load_runner(self) -> tuple[Runner, datetime]:
         runners = Runner.objects.annotate(now=clock_timestamp())
@@ -108,14 +101,7 @@ class DatabaseChannel:
     def _enqueue(self, row: RunnerJob, job: Job) -> None:
         """Fill in the row with the signed job and insert it. Raises JobRefusedError if the job may not be sent."""
         runner, now = self._load_runner()
-        denial = self._get_read_denial(runner) if job.read_only else self._get_write_denial(runner, row)
-        if denial:
-            raise JobRefusedError(JobStatus.REJECTED, denial)
-        unavailable_reason = _get_unavailable_reason(runner, now)
-        if not unavailable_reason and not job.read_only:
-            unavailable_reason = self._get_blocker(job, now)
-        if unavailable_reason:
-            raise JobRefusedError(JobStatus.NOT_STARTED, unavailable_reason)
+        self._require_deliverable(runner, row, job, now)
 
         row.organisation_id = runner.organisation_id
         row.runner = runner
@@ -138,6 +124,17 @@ class DatabaseChannel:
                 raise
             # The earlier job may have run, so report SILENT (outcome unknown) instead of NOT_STARTED.
             raise JobRefusedError(JobStatus.SILENT, "This attempt has already sent a job to the runner.") from None
+
+    def _require_deliverable(self, runner: Runner, row: RunnerJob, job: Job, now: datetime) -> None:
+        """Raise JobRefusedError if the job is not allowed on the runner, or the runner cannot take it now."""
+        denial = self._get_read_denial(runner) if job.read_only else self._get_write_denial(runner, row)
+        if denial:
+            raise JobRefusedError(JobStatus.REJECTED, denial)
+        unavailable_reason = _get_unavailable_reason(runner, now)
+        if not unavailable_reason and not job.read_only:  # a change must not overlap an earlier job
+            unavailable_reason = self._get_blocker(job, now)
+        if unavailable_reason:
+            raise JobRefusedError(JobStatus.NOT_STARTED, unavailable_reason)
 
     def _insert(self, row: RunnerJob) -> None:
         """Insert the job. If it may carry secrets, first check that the same machine is still enrolled."""
@@ -185,7 +182,9 @@ class DatabaseChannel:
         is_unresponsive = Q(state=JobState.SILENT)
         is_running_exclusively = Q(state=JobState.STARTED) & ~Q(kind=JobKind.HTTP)
         running = RunnerJob.objects.filter(
-            is_unresponsive | is_running_exclusively, connection=self._connection, collected_at=None
+            is_unresponsive | is_running_exclusively,
+            connection=self._connection,
+            collected_at=None,  # no result has been read yet
         )
         for started_at, timeout_seconds in running.values_list("started_at", "timeout_seconds"):
             if started_at is None:
@@ -214,3 +213,25 @@ def _get_unavailable_reason(runner: Runner, now: datetime) -> str:
         case RunnerState.OFFLINE:
             return f"The runner “{runner}” is enrolled, but has not connected yet."
     return ""
+
+
+class _TimeLimits(NamedTuple):
+    """How long a job may run, and how long the portal waits for it in total."""
+
+    run_seconds: float
+    wait_seconds: float
+
+
+def _compute_time_limits(job: Job, attempt: JobAttempt | None) -> _TimeLimits:
+    """Return the job's time limits, shortened to fit the attempt's deadline."""
+    run_seconds = min(job.timeout_seconds, MAX_JOB_SECONDS)
+    # The wait covers getting permission to start, running the job and receiving its result.
+    permission_seconds = 0 if job.read_only else jobs.JOB_LIFETIME.total_seconds()
+    wait_seconds = run_seconds + permission_seconds + RESULT_SECONDS
+    if attempt is None:
+        return _TimeLimits(run_seconds, wait_seconds)
+
+    wait_seconds = min(wait_seconds, attempt.deadline_seconds)
+    # Leave time for the result to arrive, but give the job at least half of the wait.
+    max_run_seconds = max(wait_seconds - RESULT_SECONDS, wait_seconds / 2)
+    return _TimeLimits(min(run_seconds, max_run_seconds), wait_seconds)

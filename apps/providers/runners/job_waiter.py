@@ -85,6 +85,7 @@ class JobWaiter:
                     self._advance()
             except (DatabaseError, InterfaceError) as error:
                 log_database_error(logger, error, f"Waiting for runner job {self.job.pk}")
+                # `_advance` may have set the result before it failed. If so, that result is returned.
                 if not self.may_have_started:
                     return self.result or JobResult(JobStatus.NOT_STARTED, DATABASE_ERROR_MESSAGE)
                 connection.close()  # reconnect on the next iteration
@@ -118,8 +119,8 @@ class JobWaiter:
     def _expire_read(self, row: JobRow) -> None:
         """Give up on a read-only job if the runner has not fetched or answered it in time."""
         queued_at = self.job.expires_at - jobs.JOB_LIFETIME  # by the database's clock, unlike `created_at`
-        is_ignored = row.delivered_at is None and row.now - queued_at > READ_PICKUP_TIMEOUT
-        if is_ignored or time.monotonic() >= self.deadline:
+        is_pickup_overdue = row.delivered_at is None and row.now - queued_at > READ_PICKUP_TIMEOUT
+        if is_pickup_overdue or time.monotonic() >= self.deadline:
             self.result = JobResult(
                 JobStatus.SILENT if row.delivered_at else JobStatus.NOT_STARTED,
                 f"{self.runner_label} did not respond in time.",
@@ -150,6 +151,8 @@ class JobWaiter:
         if stop_reason and not self.stop_requested:
             self.rows.update(stop_reason=stop_reason)
             self.stop_requested = True
+
+        # Marking the job as silent ends the wait with an unknown outcome.
         if row.now - row.last_contact_at > jobs.SILENCE_TIMEOUT:
             jobs.mark_silent(self.rows, f"{self.runner_label} stopped responding after the job had started.")
         elif is_overdue:

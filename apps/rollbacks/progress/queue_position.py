@@ -30,5 +30,5 @@ def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
     # A run that is only monitoring its result need not be waited for, so prefer to report one that does block.
     blocking_runs = [run for run in runs if not is_only_monitoring(run)]
     run = blocking_runs[0] if blocking_runs else runs[0]
-    ends_at = estimate_recovery_at(run, run.steps.all(), now, blocker="")
+    ends_at = estimate_recovery_at(run, run.steps.all(), now, blocker="")  # assume that nothing holds that run up
     return RunAhead(run, ends_at, can_be_superseded=not blocking_runs)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -79,29 +80,35 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
     details = ServiceDetails(service, tuple(rollouts), container_name)
 
     rollout_by_id = {rollout.id: rollout for rollout in rollouts}
-    task_counts: Counter[str] = Counter()
-    for deployment in service["deployments"]:
-        rollout = rollout_by_id[get_resource_name(deployment["id"])]
-        task_counts[rollout.reference] += deployment["runningCount"]
+    task_counts = _count_running_tasks(service, rollout_by_id)
     total_tasks = task_counts.total()
-    serving = {reference: 100 * count / total_tasks for reference, count in task_counts.items() if count}
+    traffic_percents = {reference: 100 * count / total_tasks for reference, count in task_counts.items() if count}
 
     deployment_by_status = {deployment["status"]: deployment for deployment in service["deployments"]}
     primary = deployment_by_status["PRIMARY"]  # ECS's term for the most recent deployment
-    current = rollout_by_id[get_resource_name(primary["id"])]
-    failures = _find_failures(rollouts, current, primary)
+    primary_rollout = rollout_by_id[get_resource_name(primary["id"])]
+    failures = _find_failures(rollouts, primary_rollout, primary)
     has_old_tasks = total_tasks > primary["runningCount"]
     is_unfinished = primary.get("rolloutState") == "IN_PROGRESS" or has_old_tasks
-    is_rolling_out = is_unfinished and current.reference not in failures
+    is_rolling_out = is_unfinished and primary_rollout.reference not in failures
     return HostState(
         releases=_build_releases(details),
-        serving=serving,
-        desired=current.reference,
+        serving=traffic_percents,
+        desired=primary_rollout.reference,
         resource=details,
         is_rolling_out=is_rolling_out,
         failures=failures,
         problem="" if is_rolling_out else _describe_problem(service),
     )
+
+
+def _count_running_tasks(service: Json, rollout_by_id: dict[str, Rollout]) -> Counter[str]:
+    """Return the number of running tasks by release reference."""
+    task_counts: Counter[str] = Counter()
+    for deployment in service["deployments"]:
+        rollout = rollout_by_id[get_resource_name(deployment["id"])]
+        task_counts[rollout.reference] += deployment["runningCount"]
+    return task_counts
 
 
 def _read_rollouts(access: ConnectionConfig, service: Json, container_name: str) -> list[Rollout]:
@@ -127,11 +134,11 @@ def _read_rollouts(access: ConnectionConfig, service: Json, container_name: str)
 def _build_rollout(deployment: Json, revision: Json, definition: Json | None, container_name: str) -> Rollout:
     """Build a rollout from an ECS deployment, its service revision and its task definition (None if deleted)."""
     definition_name = get_resource_name(revision["taskDefinition"])
-    # Shape the revision's images like container definitions, so that they can stand in for a deleted definition.
-    resolved_images = [{**image, "name": image["containerName"]} for image in revision.get("containerImages", [])]
-    containers = definition["containerDefinitions"] if definition else resolved_images
+    # The revision also lists its containers, with their digests. They stand in for a deleted definition's.
+    revision_containers = [{**entry, "name": entry["containerName"]} for entry in revision.get("containerImages", [])]
+    digest_by_container = {entry["name"]: entry.get("imageDigest", "") for entry in revision_containers}
+    containers = definition["containerDefinitions"] if definition else revision_containers
     container = get_container(containers, container_name) if containers else {"name": ""}
-    digests = {image["name"]: image.get("imageDigest", "") for image in resolved_images}
     image = container.get("image", "")
 
     status = deployment.get("status", "SUCCESSFUL")
@@ -143,9 +150,9 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
         id=get_resource_name(revision["serviceRevisionArn"]),
         definition_name=definition_name,
         definition=definition,
-        origin=get_origin(definition) if definition else definition_name,  # for a copy, the original's name
+        origin=get_origin(definition) if definition else definition_name,  # the definition that it was copied from
         image=image,
-        digest=split_image(image).digest or digests.get(container["name"], ""),
+        digest=split_image(image).digest or digest_by_container.get(container["name"], ""),
         created_at=require_timestamp(revision["createdAt"], "Amazon ECS"),
         has_served=status == "SUCCESSFUL",
         failure=failure,
@@ -155,8 +162,8 @@ def _build_rollout(deployment: Json, revision: Json, definition: Json | None, co
 def _assign_references(rollouts: list[Rollout]) -> list[Rollout]:
     """Return the rollouts with `reference` set to the name of the release that each one ran.
 
-    That is its original task definition, such as "web:7". If the same definition later ran another image because its
-    tag moved, that is a separate release, named "web:7@<short digest>".
+    The name is the rollout's original task definition (`origin`), such as "web:7". If the same definition later ran
+    another image because its tag moved, that is a separate release, named "web:7@<short digest>".
     """
     first_digests: dict[str, str] = {}
     assigned = []
@@ -191,15 +198,19 @@ def _find_failures(rollouts: list[Rollout], current: Rollout, primary: Json) -> 
     if primary.get("rolloutState") == "FAILED" and not current.failure:
         failures[current.reference] = sanitise_text(primary.get("rolloutStateReason")) or "Its tasks did not start."
 
-    # If the service returned to an earlier task definition whose tag now names another image, the result is a different
-    # release, so restoring the earlier one has failed. Redeploying the same definition is not such a return.
-    earlier = rollouts[: rollouts.index(current)]
-    is_redeployment = bool(earlier) and earlier[-1].origin == current.origin
-    if current.digest and not is_redeployment:
-        for rollout in earlier:
-            if rollout.definition_name == current.definition_name and rollout.reference != current.reference:
-                failures[rollout.reference] = "Its image tag has moved, so ECS deployed another image."
+    for reference in _list_missed_targets(rollouts, current):
+        failures[reference] = "Its image tag has moved, so ECS deployed another image."
     return {reference: reason for reference, reason in failures.items() if reason}
+
+
+def _list_missed_targets(rollouts: list[Rollout], current: Rollout) -> list[str]:
+    """Return the releases that `current` failed to restore: it reused their task definition, but got another image."""
+    earlier = rollouts[: rollouts.index(current)]
+    is_redeployment = bool(earlier) and earlier[-1].origin == current.origin  # same definition, so not a rollback
+    if is_redeployment or not current.digest:
+        return []
+    same_definition = [rollout for rollout in earlier if rollout.definition_name == current.definition_name]
+    return [rollout.reference for rollout in same_definition if rollout.reference != current.reference]
 
 
 def _describe_problem(service: Json) -> str:
@@ -207,8 +218,9 @@ def _describe_problem(service: Json) -> str:
     desired = service["desiredCount"]
     if not desired:
         return "The service is scaled to zero tasks."
-    is_short = not running or running + service["pendingCount"] < desired
-    return f"{running} of {desired} tasks are running." if is_short else ""
+    running_or_starting = running + service["pendingCount"]
+    lacks_tasks = not running or running_or_starting < desired
+    return f"{running} of {desired} tasks are running." if lacks_tasks else ""
 
 
 def _build_releases(details: ServiceDetails) -> tuple[HostedDeployment, ...]:
@@ -233,15 +245,9 @@ def _build_release(details: ServiceDetails, reference: str, used_versions: set[s
     is_tag_unique = tag != "latest" and tag not in used_versions
     digest = next((rollout.digest for rollout in rollouts if rollout.digest), "")
 
-    # Aliases are the release's other names: copies of its original task definition (`origin`), and "origin@digest".
-    aliases = {rollout.definition_name for rollout in rollouts if rollout.definition_name != first.origin}
-    qualified_reference = _qualify(first.origin, digest) if digest else reference
-    if qualified_reference != reference:
-        aliases.add(qualified_reference)
-
-    definitions = details.list_definitions(reference)  # empty if all were deleted
+    definitions = details.list_definitions(reference)  # task definitions; empty if all were deleted
     container = get_container(definitions[0]["containerDefinitions"], details.container_name) if definitions else {}
-    truncated_origin = first.origin[-MAX_ORIGIN_LENGTH:]  # `immutable_id` has a length limit
+    original_definition_name = first.origin[-MAX_ORIGIN_LENGTH:]  # truncated to fit `immutable_id`
     return HostedDeployment(
         reference,
         first.created_at,
@@ -250,12 +256,23 @@ def _build_release(details: ServiceDetails, reference: str, used_versions: set[s
         commit=_find_commit(container, tag),
         is_candidate=bool(definitions),  # a rollback to it needs a task definition
         version=tag if is_tag_unique else f"{tag} ({reference})",
-        aliases=tuple(sorted(aliases)),
-        immutable_id=f"{truncated_origin}@{digest}" if digest else "",
+        aliases=_list_aliases(rollouts, reference, digest),
+        immutable_id=f"{original_definition_name}@{digest}" if digest else "",
         image_digest=digest,
         never_healthy=all(rollout.failure for rollout in rollouts),
         images=_list_images(definitions[0], container, digest) if definitions else (),
     )
+
+
+def _list_aliases(rollouts: Sequence[Rollout], reference: str, digest: str) -> tuple[str, ...]:
+    """Return a release's names other than `reference`: copies of its task definition, and "<definition>@<digest>"."""
+    original_name = rollouts[0].origin
+    aliases = {rollout.definition_name for rollout in rollouts if rollout.definition_name != original_name}
+    if digest:
+        name_with_digest = _qualify(original_name, digest)
+        if name_with_digest != reference:
+            aliases.add(name_with_digest)
+    return tuple(sorted(aliases))
 
 
 def _find_commit(container: Json, tag: str) -> str:
