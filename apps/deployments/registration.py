@@ -145,12 +145,13 @@ def _store_registration(
 ) -> Deployment:
     """Create or update the registration's deployment, update the live release and write the audit event."""
     deployment = _find_deployment(environment, registration, report)
+    # An amendment only adds details to an earlier registration. Determine that before they are merged.
     is_amendment = deployment is not None and _is_amendment(deployment, registration)
     if deployment is None:
         deployment = _create_pending(environment, registration, report)
     else:
         is_updated = _add_registration(environment, deployment, registration)
-        if not is_updated:
+        if not is_updated:  # a duplicate registration
             return deployment
 
     link_deployment(deployment)
@@ -163,6 +164,16 @@ def _store_registration(
     return deployment
 
 
+def _sync_with_provider(environment: Environment, registration: Registration, report: HostReport | None) -> None:
+    """Bring the stored deployments up to date, before a registration is matched against them."""
+    # The provider's report is stale if the live release changed after it was requested.
+    is_report_stale = report and environment.live_since and report.requested_at < environment.live_since
+    if report and not is_report_stale:
+        confirm_deployments(environment, report)
+    elif registration.reference:
+        free_reference_if_gone(environment, registration.reference)  # a deleted deployment's ID may be reused
+
+
 def _find_deployment(
     environment: Environment, registration: Registration, report: HostReport | None
 ) -> Deployment | None:
@@ -170,12 +181,7 @@ def _find_deployment(
 
     `report` is the hosting provider's list of deployments. A row is created for a match that exists only in that list.
     """
-    # First sync the stored rows with the provider, unless the live release changed after the report was requested.
-    is_report_stale = report and environment.live_since and report.requested_at < environment.live_since
-    if report and not is_report_stale:
-        confirm_deployments(environment, report)
-    elif registration.reference:
-        free_reference_if_gone(environment, registration.reference)  # a deleted deployment's ID may be reused
+    _sync_with_provider(environment, registration, report)
 
     # Prefer a shared reference, digest, commit or version, then an earlier registration, then closeness in time.
     identity = registration.identity
@@ -217,8 +223,8 @@ def _find_earlier_registration(
 ) -> Deployment | None:
     """Return the stored deployment that a new registration, identified by `claim`, repeats or completes.
 
-    Search by reference (the provider's deployment ID), or by version if the claim has none. `confirmed` means that the
-    hosting provider has listed a deployment, and is None if that is unknown.
+    Search by reference (the provider's deployment ID), or else by version. A deployment is confirmed once the hosting
+    provider has listed it.
 
     Raises ApplicationError if the reference belongs to a confirmed deployment that is already registered.
     """
@@ -234,14 +240,24 @@ def _find_earlier_registration(
     reference_owner = next((deployment for deployment in matches if deployment.reference == claim.reference), None)
     if reference_owner is None or get_hosting_connection(environment) is None:
         return reference_owner
-    if not claim.has_own_reference:  # a copy of the version or commit does not identify one deployment
+    return _reuse_reference_owner(environment, reference_owner, claim, report)
+
+
+def _reuse_reference_owner(
+    environment: Environment, owner: Deployment, claim: Identity, report: HostReport | None
+) -> Deployment | None:
+    """Return `owner` if having the same reference is enough to match it to a new registration (`claim`), else None.
+
+    Raises ApplicationError if the hosting provider has confirmed it and it is already registered.
+    """
+    if not claim.has_own_reference:  # the reference only repeats the version or commit, which deployments can share
         return None
-    is_registered = not reference_owner.discovered
-    if reference_owner.confirmed and is_registered:
+    is_registered = not owner.discovered
+    if owner.confirmed and is_registered:
         raise _build_duplicate_error(environment, claim.reference)
     # Trust the reference alone only if the provider has said nothing about it.
-    lacks_provider_evidence = reference_owner.confirmed is None and report is None
-    return reference_owner if lacks_provider_evidence else None
+    lacks_provider_evidence = owner.confirmed is None and report is None
+    return owner if lacks_provider_evidence else None
 
 
 def _create_pending(environment: Environment, registration: Registration, report: HostReport | None) -> Deployment:
@@ -274,18 +290,24 @@ def _create_pending(environment: Environment, registration: Registration, report
     return deployment
 
 
-def _add_registration(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Merge a registration into an existing deployment. Return False for a duplicate that adds nothing.
+def _is_same_release(deployment: Deployment, registration: Registration) -> bool:
+    """Return True if the registration describes the release that its matched deployment has."""
+    if deployment.discovered:  # known only from polling, so there is no earlier registration to contradict
+        return True
+    if registration.identity.is_repeat_of(Identity.from_deployment(deployment)):
+        return True
+    # For a deployment that the provider lists, the version is enough: its commit may differ from the one CI reports.
+    return bool(deployment.confirmed) and is_same_version(registration.version, deployment.version)
 
-    A duplicate with the deployment's primary reference raises ApplicationError instead. One with an alias must not
-    raise: clients up to 0.5.0 handle the error by looking up the reference that they sent, and would not find it.
+
+def _add_registration(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
+    """Merge a registration into an existing deployment, and return True.
+
+    A duplicate that adds nothing raises ApplicationError if it uses the primary reference, and otherwise returns False.
     """
     deployment.environment = environment
     is_first_registration = deployment.discovered  # until now, it was known only from polling
-    is_same_release = is_first_registration or registration.identity.is_repeat_of(Identity.from_deployment(deployment))
-    if deployment.confirmed and is_same_version(registration.version, deployment.version):
-        is_same_release = True  # the provider's commit may differ from the one that CI reports
-    updates = _get_updates(deployment, registration) if is_same_release else {}
+    updates = _get_updates(deployment, registration) if _is_same_release(deployment, registration) else {}
 
     existing_references = [deployment.reference, *deployment.aliases]
     has_new_reference = bool(registration.reference) and registration.reference not in existing_references
@@ -293,6 +315,7 @@ def _add_registration(environment: Environment, deployment: Deployment, registra
     if not adds_details and not _is_redeployment(environment, deployment, registration):
         if registration.reference == deployment.reference:
             raise _build_duplicate_error(environment, registration.reference)
+        # Do not raise for an alias: clients up to 0.5.0 would then look it up as a reference, and not find it.
         return False
 
     old_version = deployment.version
@@ -332,7 +355,7 @@ def _get_updates(deployment: Deployment, registration: Registration) -> dict[str
 
     if registration.migrations_reported and not deployment.has_migration_report:
         values.update(migrations=registration.migrations, migrations_reported=True)
-    else:
+    else:  # the list of migrations stays, but missing steps to revert them may be added
         values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
     if deployment.good is None or registration.good is False:  # only `mark_good` may clear a known-bad verdict
         values["good"] = registration.good
@@ -365,6 +388,7 @@ def _is_redeployment(environment: Environment, deployment: Deployment, registrat
     """Return True if the deployment is about to go live again, or has done so since it was last registered."""
     if environment.live_id != deployment.pk:
         return registration.deployed_at > deployment.deployed_at
+    # It is live already, so rely on the hosting provider's record of when that happened.
     if not deployment.confirmed or deployment.went_live_at is None:
         return False
     registered_at = deployment.registered_at or deployment.created_at
@@ -399,21 +423,29 @@ def _update_live_release(
         return ""  # the registration describes the original deployment, not a redeployment
     if not should_assume_live(environment, deployed_at):
         return format_not_live_reason(environment)
+    _assume_live(environment, deployment, registration, is_amendment=is_amendment)
+    return " (now live)"
 
+
+def _assume_live(
+    environment: Environment, deployment: Deployment, registration: Registration, *, is_amendment: bool
+) -> None:
+    """Set a deployment live on the word of its registration. An amendment only adds details to an earlier one."""
     # Going live again normally clears a deployment's rolled-back mark. Keep it if the rollback was for an incident, or
-    # if the registration may only be supplying details: amending an earlier one, or declaring the release good.
-    is_mark_protected = deployment.rolled_back_for_incident or is_amendment or bool(registration.good)
+    # if the registration may not be a real redeployment.
+    may_only_add_details = is_amendment or bool(registration.good)
+    is_mark_protected = deployment.rolled_back_for_incident or may_only_add_details
     keeps_mark = bool(deployment.rolled_back_by) and is_mark_protected
+
     may_infer_rollback = not keeps_mark and not is_amendment
     if may_infer_rollback and _can_imply_rollback(environment, deployment, registration):
         # If this restores an older release, mark the replaced one as rolled back.
         apply_registered_change(environment, deployment)
-    set_live(environment, deployment, since=deployed_at, source=SOURCE_REGISTRATION, keeps_mark=keeps_mark)
-    return " (now live)"
+    set_live(environment, deployment, since=registration.deployed_at, source=SOURCE_REGISTRATION, keeps_mark=keeps_mark)
 
 
 def _can_imply_rollback(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration is reliable enough to infer a rollback from it."""
+    """Return True if the registration surely refers to this deployment, so that it can be read as a rollback to it."""
     if environment.live is None or registration.deployed_at < environment.live.created_at:
         return False  # nothing is live, or the registration only backfills history
     if get_hosting_connection(environment) and not deployment.confirmed:

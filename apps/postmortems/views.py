@@ -88,13 +88,13 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
     events = timeline_selection.list_candidates(incident)
-    event_numbers = [event.seq or 0 for event in events]
+    event_numbers = [event.seq or 0 for event in events]  # the form selects timeline events by audit log position
     form = RevisionForm(request.POST or None, revision=postmortem.latest_revision, numbers=event_numbers)
     missing_causes = _list_missing_causes(incident, postmortem)
     context: dict[str, object] = {
         "incident": incident,
         "events": events,
-        "strip": build_header_context(incident),
+        "strip": build_header_context(incident),  # the incident header
         "missing_causes": missing_causes,
     }
     if form.is_valid():

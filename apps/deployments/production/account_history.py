@@ -39,10 +39,12 @@ def record_production_accounts(environment: Environment) -> None:
     """
     if not is_production(environment.kind):
         return
+    # A record is identified by its connection and accounts. JSON makes the accounts hashable.
     existing = {
         (row.connection_id, json.dumps(row.accounts, sort_keys=True)): row
         for row in ProductionAccount.objects.filter(environment=environment)
     }
+    # Chat and other notification channels do not change production.
     links = environment.connections.exclude(role__in=sorted(NOTIFICATION_ROLES))
     to_create = {}
     for link in links.select_related("connection__runner"):
@@ -103,6 +105,7 @@ def _mark_released(connection: Connection, by: Person) -> None:
 
 
 def _require_unused_by_production(connection: Connection) -> None:
+    """Raise ApplicationError if a production environment currently uses any of the connection's provider accounts."""
     accounts = get_target_accounts(connection)
     for use in list_account_uses(connection.organisation_id):
         if use.in_production and not use.is_past and any_account_matches(accounts, use.accounts):

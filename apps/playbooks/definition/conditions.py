@@ -77,7 +77,7 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
         return "Invalid condition. Examples: “release.migrations”, “not release.flags”, “inputs.method is reset”."
     fact = match["fact"]
     value = match["value"] or ""
-    # Some facts were renamed, but are still stored under their old name.
+    # A fact is what the condition tests. Map each documented name to its stored name, which differs after a rename.
     stored_names = {STANDARD_FACT_NAMES.get(name, name): name for name in FACT_DESCRIPTIONS}
     stored_fact = stored_names.get(fact, fact)
 

@@ -75,7 +75,7 @@ def _save_step(request: Request, editor: StepEditor, operation: str, autosave_ke
     playbook = editor.playbook
     new_content = editor.apply_input()
     if operation == Operation.DRY_RUN and drafts.has_same_definition(editor.content, new_content):
-        unsaved.discard(playbook, autosave_key, by=request.person)
+        unsaved.discard(playbook, autosave_key, by=request.person)  # nothing changed, so there is nothing to save
         return redirect_to_dry_run(request, playbook.slug)
     try:
         draft = drafts.save(playbook, by=request.person, content=new_content, version=editor.form.get_version())
@@ -141,7 +141,7 @@ def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
 @require_POST
 def restore_step(request: Request, slug: str) -> HttpResponse:
     """Restore the most recently removed step."""
-    removed = request.session.get("removed_step") or {}
+    removed = request.session.get("removed_step") or {}  # has its former position ("at") and its YAML ("lines")
 
     def restore(playbook: Playbook, digest: str) -> int:
         if removed.get("playbook") != slug:
