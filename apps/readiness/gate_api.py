@@ -83,13 +83,13 @@ def ask_gate(request: Request, query: Query[GateQuery]) -> GateResponse:
     service = resolve_service(request, query.service)
     environment = resolve_environment(request, service, query.environment)
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
-    visibility = permissions.get_release_visibility(request.actor)
+    release_visibility = permissions.get_release_visibility(request.actor)
 
     version = validation.clean_name(query.version, "version", limit=500)
     commit = validation.clean_text(query.commit, "commit", limit=64, required=False)
-    name = add_digest(version, validation.clean_image_digest(query.image_digest))
+    release_name = add_digest(version, validation.clean_image_digest(query.image_digest))  # such as "v2@sha256:…"
     result = deploy_gate.evaluate_gate(
-        service, environment, name, commit, visibility, get_internal_visibility(request.actor)
+        service, environment, release_name, commit, release_visibility, get_internal_visibility(request.actor)
     )
 
     assert result.identification is not None

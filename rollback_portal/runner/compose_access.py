@@ -6,7 +6,7 @@ The plan is the real one, so it needs exactly the files that a rollback would ed
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from rollback_portal.runner.access import AccessKind, AccessProblem, get_directory_problem, get_user_name
 from rollback_portal.runner.compose_edits import Hold
@@ -62,13 +62,18 @@ def _plan_earlier_release(project: Project, local_images: Mapping[str, str]) -> 
         has_served=None,
     )
     # Pretend that the made-up images are on the server, so that nothing is pulled.
-    assumed_ids_by_name = {}
-    for image in earlier_images.values():
-        for name in (image.id, image.digest, ImageName.parse(image.name).key):
-            if name:
-                assumed_ids_by_name[name] = image.id
-    # The constructor runs all the checks.
-    Rollback(project, state, history, release, local_images={**assumed_ids_by_name, **local_images})
+    available_images = {**_index_image_ids(earlier_images.values()), **local_images}
+    Rollback(project, state, history, release, local_images=available_images)  # the constructor runs all the checks
+
+
+def _index_image_ids(images: Iterable[Image]) -> dict[str, str]:
+    """Map every reference to an image (its ID, repo digest and normalised name) to its ID."""
+    ids_by_reference = {}
+    for image in images:
+        for reference in (image.id, image.digest, ImageName.parse(image.name).key):
+            if reference:
+                ids_by_reference[reference] = image.id
+    return ids_by_reference
 
 
 def _select_application(state: ProjectState, images: Mapping[str, Image]) -> list[str]:
@@ -86,16 +91,18 @@ def _select_application(state: ProjectState, images: Mapping[str, Image]) -> lis
 
 
 def _build_earlier_image(image: Image) -> Image:
-    """Return a made-up earlier image, named in the same style: by digest, by version or by a tag such as `latest`."""
+    """Invent an earlier version of the image, for a dry run of a rollback. Its name has the same form."""
     name = ImageName.parse(image.name)
     fake_digest = "sha256:" + hashlib.sha256(image.id.encode()).hexdigest()
-    earlier_name = image.name
-    if name.repository and name.digest:
+    if name.repository and name.digest:  # app@sha256:…
         tag = f":{name.tag}" if name.tag else ""
         earlier_name = f"{name.repository}{tag}@{fake_digest}"
-    elif name.has_version_tag:
+    elif name.has_version_tag:  # app:1.2
         earlier_name = f"{name.repository}:{EARLIER_VERSION}"
-    # `Image.digest` is a full name that can be pulled, and only images from a registry have one.
+    else:  # app:latest, which every version shares
+        earlier_name = image.name
+
+    # `Image.digest` is Docker's repo digest (app@sha256:…), which only images from a registry have.
     is_from_registry = name.repository and image.digest
-    pullable_name = f"{name.repository}@{fake_digest}" if is_from_registry else ""
-    return Image(id=fake_digest, name=earlier_name, digest=pullable_name)
+    repo_digest = f"{name.repository}@{fake_digest}" if is_from_registry else ""
+    return Image(id=fake_digest, name=earlier_name, digest=repo_digest)

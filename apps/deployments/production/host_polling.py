@@ -91,16 +91,12 @@ def _start_poll(environment: Environment, polls: dict[UUID | None, PendingPoll],
 def _save_finished(
     polls: Mapping[UUID | None, PendingPoll], executor: ThreadPoolExecutor
 ) -> dict[UUID | None, PendingPoll]:
-    """Save the reports that have arrived, and return the polls that are still in flight.
-
-    A routine poll omits deployment details. If it names an unknown release, a full report is requested instead, to get
-    that release's commit, author and time.
-    """
+    """Save the hosting reports that have arrived, and return the polls still in flight, by connection ID."""
     pending = {connection_id: poll for connection_id, poll in polls.items() if not poll.future.done()}
-    unchanged: dict[UUID, HostReport] = {}
+    unchanged_reports: dict[UUID, HostReport] = {}  # by environment ID; these need only a bulk timestamp update
 
     def save_poll(connection_id: UUID | None) -> None:
-        """Apply a finished poll to the environments that it changes, and collect the others in `unchanged`."""
+        """Apply a finished poll's report to its environments, or poll again if the report lacks details."""
         poll = polls[connection_id]
         report = poll.future.result()
         if report is None:
@@ -108,29 +104,35 @@ def _save_finished(
         environments = poll.environments.values()
         outdated = [environment for environment in environments if not is_report_unchanged(environment, report)]
         if not poll.is_full and any(_has_unknown_release(environment, report) for environment in outdated):
-            # The environments share one connection, so any of them yields the same full report.
+            # Only a full report has the new release's commit, author and time. The environments share one
+            # connection, so any of them can fetch it.
             future = executor.submit(FETCH_FULL_REPORT, outdated[0])
             pending[connection_id] = PendingPoll(future, poll.environments, is_full=True)
             return
         for environment in environments:
             if environment not in outdated:
-                unchanged[environment.pk] = report
+                unchanged_reports[environment.pk] = report
         process_each(outdated, partial(apply_host_report, report=report), lease=POLL_INTERVAL)
 
     def refresh_unchanged(environment_ids: Sequence[UUID]) -> None:
-        refresh_host_timestamps({pk: unchanged[pk] for pk in environment_ids})
+        refresh_host_timestamps({pk: unchanged_reports[pk] for pk in environment_ids})
 
     finished_ids = [connection_id for connection_id in polls if connection_id not in pending]
     process_each(finished_ids, save_poll, lease=POLL_INTERVAL)
-    process_batch(list(unchanged), refresh_unchanged, lease=POLL_INTERVAL)
+    process_batch(list(unchanged_reports), refresh_unchanged, lease=POLL_INTERVAL)
     return pending
 
 
 def _has_unknown_release(environment: Environment, report: HostReport) -> bool:
-    """Return True if the report names a release whose details are in neither the report nor a confirmed deployment."""
-    if report.live is None or report.live.deployments:
+    """Return True if the hosting report names a release whose details must still be fetched from the provider."""
+    if report.live is None:
         return False
-    references = {get_served_reference(report.live), report.live.moving_to, get_pending_pin_reference(report)}
-    references.discard("")
+    if report.live.deployments:  # the report already includes the details
+        return False
+    rollout_target = report.live.moving_to
+    rollback_target = get_pending_pin_reference(report)
+    references = {get_served_reference(report.live), rollout_target, rollback_target}
+    references.discard("")  # no such release
+    # Once the provider has confirmed a deployment, its details are stored.
     confirmed_count = environment.deployments.filter(reference__in=references, confirmed=True).count()
     return confirmed_count < len(references)

@@ -96,15 +96,15 @@ def build_environment_panels(
     environments = list(queryset)
     now = timezone.now()
     upcoming_windows = ReleaseWindow.objects.filter(environment__in=environments, cancelled_at=None, ends_at__gt=now)
-    # Windows are ordered latest first, so each environment ends up with its earliest window.
-    windows = {window.environment_id: window for window in upcoming_windows}
+    # The model's default ordering is latest first, so each environment's earliest window overwrites the others.
+    next_windows = {window.environment_id: window for window in upcoming_windows}
     reservations = get_active_reservations(environments, now)
 
     panels = []
     for environment in environments:
         if release_visibility.includes(get_scope(environment)):
             reservation = reservations.get(environment.pk)
-            window = windows.get(environment.pk)
+            window = next_windows.get(environment.pk)
             panel = _build_panel(environment, freezes, reservation, window, release_visibility, internal_visibility)
         else:
             panel = _build_restricted_panel(environment, freezes)
@@ -120,14 +120,14 @@ def _add_shared_accounts(
     `production_links` are connections that can change production. `shared_holds` are connections that another
     environment's freeze blocks. Runs two queries if any environment is not production, and three with a freeze.
     """
-    holds = find_shared_blocks(freezes)
+    freeze_blocks = find_shared_blocks(freezes)
     has_non_production = any(not panel.environment.is_production for panel in panels)
     production_uses = list_production_uses(organisation_id) if has_non_production else []
     return [
         replace(
             panel,
             production_links=_list_production_links(panel.environment, production_uses),
-            shared_holds=_filter_shared_holds(panel, holds),
+            shared_holds=_filter_shared_holds(panel, freeze_blocks),
         )
         for panel in panels
     ]

@@ -59,7 +59,7 @@ def _start(schedule: DrillSchedule) -> bool:
     drill = _claim(schedule, target)
     if drill is None:
         return False
-    if target and drill.state == DrillState.UNDER_WAY:
+    if target and drill.state == DrillState.UNDER_WAY:  # otherwise `_claim` has recorded the drill as skipped
         _plan_and_run(drill, target)
     return True
 
@@ -86,7 +86,7 @@ def _claim(schedule: DrillSchedule, target: Deployment | None) -> Drill | None:
     if not claimed_count:
         return None
 
-    schedule = get_schedules().get(pk=schedule.pk)
+    schedule = get_schedules().get(pk=schedule.pk)  # it may have changed before the lock was acquired
     drill = Drill.objects.create(
         organisation_id=schedule.organisation_id,
         playbook=schedule.playbook,
@@ -180,7 +180,8 @@ def _describe_unreadable_step(draft: PlanDraft) -> str:
         if not needs_undo:
             continue
         # "parts" lists the items that the step changes, and "baseline" has the current state of each readable one.
-        if all(part in step["baseline"] for part in step["parts"]):
+        is_readable = all(part in step["baseline"] for part in step["parts"])
+        if is_readable:
             continue
         message = f"The state that “{step['name']}” would change could not be read."
         for _part, observation in draft.observations.get(step["position"], ()):

@@ -51,6 +51,7 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
     note = get_or_404(Note.objects.select_related("author").filter(incident=incident), request, pk=note_id)
     form = NoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
     if form.is_valid():
+        # None keeps the stored time.
         occurred_at = form.cleaned_data["occurred_at"] if "occurred_at" in form.changed_data else None
         notes.correct(note, by=request.person, text=form.cleaned_data["text"], occurred_at=occurred_at)
         messages.success(request, "Note updated. The previous version remains in its history.")

@@ -115,12 +115,12 @@ class Section:
 
     @cached_property
     def title_role(self) -> Role | None:
-        """The role that the heading's keywords indicate, if any."""
-        if self.is_document or self.is_step or self.is_option:
+        """The section's purpose, such as verification or background, if its heading's keywords indicate one."""
+        if self.is_document or self.is_step or self.is_option:  # ignore keywords in “Step 3: Verify” and the like
             return None
         role = detect_role(self.title)
         if role is Role.VERIFICATION and self.title.lower().startswith("test"):
-            # “Testing” with background subsections describes drills, not how to verify a rollback.
+            # A “Testing” chapter with explanatory subsections is about practising rollbacks, not verifying one.
             is_about_drills = any(child.title_role is Role.BACKGROUND for child in self.sections)
             if is_about_drills:
                 return Role.BACKGROUND
@@ -135,10 +135,10 @@ class Section:
 
     @cached_property
     def body(self) -> tuple[Section, ...]:
-        """This section and the descendants whose headings do not set them apart as guidance."""
+        """This section and its descendants, except reference material such as contacts or background."""
         is_verification = not self.is_document and detect_role(self.title) is Role.VERIFICATION
         included_roles = [None, Role.STEPS, Role.VERIFICATION]  # None: the heading indicates no role
-        if is_verification:
+        if is_verification:  # a checklist under “Verification” lists the checks to perform
             included_roles.append(Role.CHECKLIST)
         sections = [self]
         for child in self.sections:
@@ -156,16 +156,17 @@ class Section:
         """True if the section's own text, without its subsections, tells the reader what to do."""
         if any(is_instruction(block) for block in self.blocks):
             # Without commands, a numbered list under a title such as “Options” is only an overview.
-            return self.has_own_commands or not WAYS_RE.search(self.title)
+            is_overview = not self.has_own_commands and WAYS_RE.search(self.title)
+            return not is_overview
         if self.is_step or self.is_option:  # under “Step 2” or “Option B”, any text counts
             return bool(self.blocks)
         if self.title_role is Role.STEPS:
             return self.has_own_list or self.has_own_commands
 
-        # `effects` are what a section's commands roll back: the deployment, the source or the data.
+        # If this section and a sibling both mention rollback commands (`effects`), each describes a way to roll back.
         siblings = self.parent.sections if self.parent else []
         if self.own_effects and any(sibling.effects for sibling in siblings if sibling is not self):
-            return True  # siblings with rollback commands are alternatives, however the commands are formatted
+            return True
         return bool(ROLLBACK_RE.search(self.title)) and self.has_own_commands
 
     @property
@@ -226,7 +227,10 @@ class Section:
 
 
 def build_section_tree(blocks: Sequence[Block], details_ends: Mapping[int, int]) -> Section:
-    """Return the root section. A collapsed section ends with its `<details>` element."""
+    """Nest Markdown blocks under their headings and bold labels, and return the root section.
+
+    `details_ends` maps the first line of each collapsed `<details>` section to its last line.
+    """
     root = Section()
     current = root
     for block in blocks:
@@ -274,70 +278,78 @@ def _split_at_labels(section: Section, level: int) -> None:
 def _find_label_starts(blocks: Sequence[Block]) -> list[int]:
     """Return the indexes of the blocks that act as subheadings, such as “**Step 1**” or “Option A:”.
 
-    A label is a one-line paragraph that only introduces what follows. Labels divide a section if they name several
-    steps, several options, or separate lists of instructions.
+    A label is a one-line paragraph that only introduces what follows.
     """
-    titles = {}  # of the one-line paragraphs, by index
-    for index, block in enumerate(blocks):
-        if block.is_paragraph and "\n" not in block.text:
-            titles[index] = strip_markup(block.text)
-    labels = {index: title for index, title in titles.items() if is_lead_in(blocks[index])}
-    roles = {index: detect_role(clean_title(title)) for index, title in labels.items()}
+    one_liners = {
+        index: strip_markup(block.text)
+        for index, block in enumerate(blocks)
+        if block.is_paragraph and "\n" not in block.text
+    }
+    labels = {index: text for index, text in one_liners.items() if is_lead_in(blocks[index])}
 
-    steps = [index for index, title in titles.items() if STEP_PREFIX_RE.match(title)]
-    if not steps:
-        steps = [index for index, title in labels.items() if NUMBER_PREFIX_RE.match(title)]
-    options = [index for index, title in labels.items() if OPTION_RE.match(title)]
-    # If there are several of both, whichever kind starts first encloses the other.
-    candidates = [indexes for indexes in (steps, options) if len(indexes) > 1]
-    if candidates:
-        starts = min(candidates)  # the list with the lowest first index
-        if starts == steps:
-            return steps
-    else:
+    step_indexes = [index for index, text in one_liners.items() if STEP_PREFIX_RE.match(text)]  # “Step 1”
+    if not step_indexes:
+        step_indexes = [index for index, text in labels.items() if NUMBER_PREFIX_RE.match(text)]  # “1.”
+    option_indexes = [index for index, text in labels.items() if OPTION_RE.match(text)]
+
+    # Steps that start after the first of several options are nested in those options.
+    are_steps_nested = len(option_indexes) > 1 and option_indexes < step_indexes
+    if len(step_indexes) > 1 and not are_steps_nested:
+        return step_indexes
+    return _find_option_starts(blocks, labels, option_indexes)
+
+
+def _find_option_starts(blocks: Sequence[Block], labels: Mapping[int, str], option_indexes: list[int]) -> list[int]:
+    """Return the indexes of the blocks that start each alternative procedure, and any checks shared by all of them.
+
+    `labels` has the possible subheadings by block index. Those at `option_indexes` read like “Option A”.
+    """
+    roles = {index: detect_role(clean_title(title)) for index, title in labels.items()}
+    starts = option_indexes
+    if len(starts) < 2:  # look for options with other titles, such as “Via the CLI”
         possible_titles = [index for index in labels if roles[index] in (None, Role.STEPS)]
         starts = _find_instruction_titles(blocks, possible_titles)
     if not starts:
         return []
 
-    # Verification and checklists get their own subsections only if all of them follow the last option. They then apply
-    # to every option. Otherwise each stays inside the option that it follows.
-    closing = [index for index in labels if index > starts[0] and roles[index] in CLOSING_ROLES]
-    is_closing_shared = all(index > starts[-1] for index in closing)
-    return starts + closing if is_closing_shared else starts
+    # Verification and checklists are shared only if all follow the last option. Otherwise each stays in its option.
+    check_indexes = [index for index in labels if index > starts[0] and roles[index] in CLOSING_ROLES]
+    are_checks_shared = all(index > starts[-1] for index in check_indexes)
+    return starts + check_indexes if are_checks_shared else starts
 
 
 def _find_instruction_titles(blocks: Sequence[Block], label_indexes: Sequence[int]) -> list[int]:
-    """Return the indexes of the labels (one-line lead-ins, such as “**Via the CLI**”) that introduce instructions.
-
-    A single such label counts only if the text above it is already a procedure, from which it starts another.
-    """
+    """Return the indexes of the labels, such as “**Via the CLI**”, that start separate sets of instructions."""
     indexes = [index for index in label_indexes if _titles_instructions(blocks, index)]
     if len(indexes) != 1:
         return indexes
+
+    # A lone label separates two procedures only if the text above it is the first one.
     [label_index] = indexes
     earlier_blocks = blocks[:label_index]
-    follows_rollback = any(find_effects(block.text) for block in earlier_blocks)
+    follows_rollback_commands = any(find_effects(block.text) for block in earlier_blocks)
     is_fallback = FALLBACK_RE.match(strip_markup(blocks[label_index].text))
-    replaces_instructions = is_fallback and any(is_instruction(block) for block in earlier_blocks)
-    return indexes if follows_rollback or replaces_instructions else []
+    is_fallback_for_earlier_steps = is_fallback and any(is_instruction(block) for block in earlier_blocks)
+    return indexes if follows_rollback_commands or is_fallback_for_earlier_steps else []
 
 
 def _titles_instructions(blocks: Sequence[Block], index: int) -> bool:
     """Return True if the label at `index` is bold and precedes instructions, or precedes a new numbered list."""
     label = blocks[index].text
-    following = blocks[index + 1 : index + 3]  # at most an introduction and the first instruction
-    if not following:
+    following_blocks = iter(blocks[index + 1 : index + 3])  # at most an introduction and the first instruction
+    block = next(following_blocks, None)
+    if block is None:
         return False
-    # A label about a rollback or a fallback may have one paragraph before its instructions.
-    has_intro = following[0].is_paragraph and not BOLD_LABEL_RE.match(following[0].text)
+    # A label about a rollback or a fallback may have one introductory paragraph before its instructions.
+    is_intro = block.is_paragraph and not BOLD_LABEL_RE.match(block.text)
     allows_intro = ROLLBACK_RE.search(label) or FALLBACK_RE.search(label)
-    if has_intro and allows_intro:
-        following = following[1:]
-    if not following or not is_instruction(following[0]):
+    if is_intro and allows_intro:
+        block = next(following_blocks, None)
+    if block is None or not is_instruction(block):
         return False
     is_bold = label.startswith(("**", "__"))
-    return is_bold or following[0].number == 1
+    starts_numbered_list = block.number == 1
+    return is_bold or starts_numbered_list
 
 
 def has_rollback_title(section: Section) -> bool:

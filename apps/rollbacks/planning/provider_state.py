@@ -85,7 +85,7 @@ def observe_all(readings: Sequence[PartReading]) -> list[Finding]:
 
 
 def group_observations(readings: Sequence[PartReading]) -> StepObservations:
-    """Return the observed parts of each step."""
+    """Group the provider's observations by step position. A step has one per part (item it changes, such as a flag)."""
     by_position = defaultdict(list)
     for reading in readings:
         if reading.observation:
@@ -99,18 +99,18 @@ def _read_part(reading: PartReading) -> None:
     try:
         if action.risk is Risk.DESTRUCTIVE and not reading.skips_preview:
             _add_destructive_preview(reading)
-        failed_observation = _resolve_parameters(reading)
-        observation = failed_observation or _observe(reading)
+        error_observation = _resolve_parameters(reading)  # None unless the provider call failed
+        observation = error_observation or _observe(reading)
     finally:
-        connections.close_all()
+        connections.close_all()  # Django does not close a pool thread's database connections
     reading.observation = observation
     _store_observation(reading, action, observation)
 
 
 def _resolve_parameters(reading: PartReading) -> Observation | None:
-    """Add the parameters, notes, losses and risks that the provider resolves to the reading and its step.
+    """Let the provider fill in a planned call's parameters, and add them and its warnings to the step, `reading.spec`.
 
-    Returns an unreadable observation if the provider call fails, and otherwise None.
+    Returns None, or an UNREADABLE observation that carries the error if the provider call fails.
     """
     if reading.skip_reason:
         return None
@@ -140,10 +140,11 @@ def _observe(reading: PartReading) -> Observation:
 
 
 def _add_destructive_preview(reading: PartReading) -> None:
+    """Store what a destructive call would lose, and any reasons why it cannot run, for the plan."""
     review = review_destructive_call(reading.provider, reading.access, reading.call)
     reading.blockers = review.blockers
     if review.preview:
-        previews_by_part = reading.spec["airlock"]
+        previews_by_part = reading.spec["airlock"]  # the stored key for data loss previews
         previews_by_part[reading.call.part] = serialize_preview(review.preview)
 
 
@@ -152,16 +153,16 @@ def _store_observation(reading: PartReading, action: Action, observation: Observ
     spec = reading.spec
     part = reading.call.part  # the item that the call changes, such as one flag
     if observation.state is ObservedState.UNREADABLE:
-        # An unrepeatable action, such as sending a message, is not expected to have a state unless it moves traffic.
-        should_be_readable = action.idempotency_class is not IdempotencyClass.UNREPEATABLE or action.serves_traffic
-        if should_be_readable:
+        # A one-off action, such as sending a message, normally has no state to read, so that deserves no warning.
+        is_one_off = action.idempotency_class is IdempotencyClass.UNREPEATABLE
+        if action.serves_traffic or not is_one_off:
             reading.findings.append({"level": "warning", "text": f"Step {spec['position']}: {observation.summary}"})
         return
     if spec.get("turns_off"):
-        # The step turns off a toggle that the run itself turns on, so it needs neither a baseline nor an undo.
+        # A cleanup step, such as ending the maintenance mode that this run started, needs no baseline or undo.
         return
 
-    spec["baseline"][part] = dict(observation.identity)
+    spec["baseline"][part] = dict(observation.identity)  # the values that are later compared to detect drift
     if observation.state is ObservedState.DESIRED:
         reading.findings.append(
             {"level": "ok", "text": f"Step {spec['position']} currently needs no changes: {observation.summary}"}

@@ -48,8 +48,9 @@ class SearchResult:
     cause: ErrorCause | None = None
 
     def as_observation(self) -> Observation:
-        """Convert to an observation. An ambiguous match counts as unreadable, to prevent a duplicate post."""
+        """Report whether the message exists (DESIRED) or not (OTHER). Any doubt is UNREADABLE, to avoid a repost."""
         if self.status is SearchStatus.PRESENT:
+            # `identity` is compared to detect drift, whereas `readings` is informational.
             return Observation(
                 ObservedState.DESIRED, self.reason, identity={"message": "posted"}, readings={"ts": self.ts}
             )
@@ -172,10 +173,11 @@ def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: d
             if _is_older(oldest_ts, since - MAX_CLOCK_SKEW):
                 return
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
-        if not cursor:
-            if dig(body, "has_more"):
-                break  # the remaining messages cannot be fetched without a cursor
-            return
+        if cursor:
+            continue
+        if not dig(body, "has_more"):
+            return  # that was the last page
+        break  # there are more messages, but no cursor to fetch them with
     source = "thread" if thread else "channel"
     raise ProviderError(f"The {source} has too many recent messages to search them all.")
 
