@@ -48,7 +48,8 @@ def get_request_limit(request: HttpRequest) -> int | None:
     if match.func is not receive_webhook:
         return None
     provider = match.kwargs["provider"]
-    if not webhooks.connection_exists(provider, match.kwargs["source"]):
+    connection_id = match.kwargs["source"]
+    if not webhooks.connection_exists(provider, connection_id):
         return None
     return webhooks.get_body_limit(provider)
 
@@ -64,23 +65,28 @@ def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpRes
     scheme = webhooks.get_scheme_or_fallback(provider)
     result = _receive(request, provider, source)
     if isinstance(result, Rejection):
-        response = _build_error_response(scheme, result)
-        challenge = ""
-        if result.reason == RejectionReason.UNAUTHENTICATED:
-            challenge = scheme.get_challenge(request.headers, request.GET.dict())
-        if challenge:
-            # The sender will retry with its credentials, so this is not recorded as a rejection.
-            response["WWW-Authenticate"] = challenge
-        else:
-            detail = result.private_detail or " ".join(result.messages)
-            rejections.record(provider, source, result.reason, detail)
-        return response
+        return _reject_delivery(request, scheme, provider, source, result)
 
     reply = result.reply
     if reply is None:  # the sender expects no particular body
-        reply = json.dumps({"taken": result.is_new})
+        reply = json.dumps({"taken": result.is_new})  # false for a repeated delivery
     content_type = "application/json" if reply else "text/plain"  # an empty body is not valid JSON
     return HttpResponse(reply, status=scheme.success_status, content_type=content_type)
+
+
+def _reject_delivery(
+    request: HttpRequest, scheme: WebhookScheme, provider: str, connection_id: str, rejection: Rejection
+) -> HttpResponse:
+    """Return the error response, and record the rejection unless the sender is only asked to authenticate."""
+    response = _build_error_response(scheme, rejection)
+    if rejection.reason == RejectionReason.UNAUTHENTICATED:
+        challenge = scheme.get_challenge(request.headers, request.GET.dict())
+        if challenge:  # the sender will retry with its credentials
+            response["WWW-Authenticate"] = challenge
+            return response
+    detail = rejection.private_detail or " ".join(rejection.messages)
+    rejections.record(provider, connection_id, rejection.reason, detail)
+    return response
 
 
 def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.DeliveryResult | Rejection:

@@ -21,20 +21,23 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
         current_requirement = _get_requirement(current.approvals_for(severity)) if current else any_approver
         if not satisfies(_get_requirement(new.approvals_for(severity)), current_requirement):
             return f"{severity} runs require fewer or different approvers"
-    if current is None:
-        return ""
+    if current is not None and not _keeps_step_approvals(new, current):
+        return "a step requires fewer or different approvers"
+    return ""
 
-    # Each current step approval needs its own equally strict step approval in the new revision.
+
+def _keeps_step_approvals(new: Definition, current: Definition) -> bool:
+    """Return True if each step approval in `current` has its own counterpart in `new` that is at least as strict."""
     unmatched = [_get_requirement(step.approvals) for step in new.steps if step.approvals]
     for step in current.steps:
         if not step.approvals:
             continue
         step_requirement = _get_requirement(step.approvals)
-        covering = next((candidate for candidate in unmatched if satisfies(candidate, step_requirement)), None)
-        if covering is None:
-            return "a step requires fewer or different approvers"
-        unmatched.remove(covering)
-    return ""
+        counterpart = next((candidate for candidate in unmatched if satisfies(candidate, step_requirement)), None)
+        if counterpart is None:
+            return False
+        unmatched.remove(counterpart)
+    return True
 
 
 def _get_requirement(approvals: Approvals) -> ApprovalRequirement:

@@ -49,8 +49,7 @@ def build_line_rows(
 ) -> list[LineRow]:
     """Report what the importer did with each line of the document, with secrets redacted.
 
-    A non-empty `outcome` filters the rows. The Markdown block that starts at `changed_line` is being corrected by the
-    author, so its row gets the `choices` for reclassifying it.
+    A non-empty `outcome` filters the rows. `changed_line` starts the Markdown block that the author is reclassifying.
     """
     if outline:
         source_lines = outline.source.lines
@@ -75,11 +74,15 @@ def build_line_rows(
         rows[-1].lines.append((line_number, source_text))
         is_being_changed = row.starts_block and line_number == changed_line
         if outline and is_being_changed:
-            is_heading = any(section.line == line_number for section in outline.root.walk())
-            row.choices = (*HEADING_CHOICES, *CATEGORY_CHOICES) if is_heading else CATEGORY_CHOICES
+            row.choices = _list_reclassification_choices(outline, line_number)
     if not outcome:
         return rows
     return [row for row in rows if row.outcome == outcome]
+
+
+def _list_reclassification_choices(outline: Outline, line_number: int) -> Sequence[tuple[str, str]]:
+    is_heading = any(section.line == line_number for section in outline.root.walk())
+    return (*HEADING_CHOICES, *CATEGORY_CHOICES) if is_heading else CATEGORY_CHOICES
 
 
 def _continues(previous: LineRow, row: LineRow) -> bool:

@@ -36,9 +36,9 @@ class Proof:
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Report the playbook's latest successful runs, and the connections whose write access they do not prove.
+    """Report when the playbook last succeeded, and which connections those runs did not write through.
 
-    Only a failed drill makes the result at risk; a playbook that has never run does not.
+    The result is at risk only after a failed drill, not because the playbook has never run.
     """
     if context.definition is None:
         return
@@ -58,8 +58,9 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     fix = None
     if unproven_roles:
         sentences.append(f"Write access is unproven for {_format_roles(unproven_roles)}.")
-        # Drills run only outside production, so for production one helps only if the playbook has never succeeded.
-        could_drill_help = not environment.is_production or not proofs
+        # Drills run outside production, so production gains nothing from one once the playbook has succeeded anywhere.
+        has_succeeded = bool(proofs)
+        could_drill_help = not (environment.is_production and has_succeeded)
         if could_drill_help:
             fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]))
     yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
@@ -100,8 +101,8 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
             continue
         connection_id = str(connection.pk)
         if step["connection"]["id"] != connection_id:
-            continue
-        # An operator may have accepted replaced credentials, a newer connection version, during the run.
+            continue  # the run used another connection for this role
+        # The run used the planned version of the credentials, unless an operator accepted a newer one meanwhile.
         used_version = success.accepted_versions.get(connection_id, step["connection"]["version"])
         if used_version == connection.version:
             roles.add(step["role"])
@@ -112,14 +113,15 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
 
 def _describe_proof(proof: Proof) -> str:
     """Describe a successful run of the playbook and, if it ran elsewhere, what it shows about this environment."""
-    noun = "drill" if hasattr(proof.run.incident, "drill") else "rollback"
+    is_drill = hasattr(proof.run.incident, "drill")  # a reverse one-to-one relation
+    noun = "drill" if is_drill else "rollback"
     location = "here" if proof.is_local else "in another environment"
     revision = proof.run.revision
     revision_note = "" if revision.pk == revision.playbook.published_id else f" (earlier revision {revision.number})"
     sentence = f"A {noun} with this playbook{revision_note} last succeeded {location} on {proof.finished_at:%-d %b %Y}."
     if proof.is_local:
         return sentence
-    if proof.roles:  # the roles whose connection it used and that this environment shares
+    if proof.roles:  # such as "hosting": the roles for which it wrote through one of this environment's connections
         shared = f"It made changes through the same connection as here for {_format_roles(proof.roles)}"
     else:
         shared = "It made no change through this environment's connections"
@@ -127,7 +129,7 @@ def _describe_proof(proof: Proof) -> str:
 
 
 def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Proof]) -> Drill | None:
-    """Return the environment's or else the service's latest drill, if it failed and nothing has succeeded since.
+    """Return the latest drill if it failed and no run has succeeded since. Try this environment, then its service.
 
     `proofs` are the playbook's successful runs. A success in another environment does not clear a failure in this one.
     """

@@ -48,7 +48,8 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
     """Run a metric check, shortening its time window to cover only data after the change at `since`. Never raises."""
     elapsed_minutes = math.floor((now - since).total_seconds() / 60)
     window_minutes = min(float(planned_step.check_call.parameters["window_minutes"]), float(elapsed_minutes))
-    # A source may round or lag, and so still include data from before the change. Then retry once with less.
+    # A metric source may round the window or lag, and so still include data from before the change. In that case,
+    # retry once with the window shortened by that overlap.
     for _ in range(2):
         if window_minutes < _get_min_window(planned_step):
             break

@@ -53,11 +53,12 @@ class Command(BaseCommand):
         if organisation_names := _list_organisation_names():
             self._confirm_overwrite(organisation_names, options["yes"])
         with hold_restore_lock():
-            # The restore overwrites which users had their personal data erased, and this installation's name.
+            # Remember the erased users and this installation's name, which the restore overwrites, to reapply them.
             erased_ids = erasure.list_erased_ids()
             instance_name = known_keys.get_instance_name()
             manifest = backup.restore(path)
-            call_command("prepare", new_keys=True, stdout=StringIO())  # the keys may have changed since the backup
+            # Migrate, and accept the current keys, which may have changed since the backup.
+            call_command("prepare", new_keys=True, stdout=StringIO())
             known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
             halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
             erasure_messages = self._erase_again(erased_ids)  # before any output, as stdout may be closed

@@ -78,7 +78,7 @@ def list_versions(access: ConnectionConfig) -> list[Record]:
         raise AccessDeniedError(
             f"The function has more than {PAGE_SIZE * MAX_PAGES} versions, which is too many to list. Delete old ones."
         )
-    published = [version for version in versions if version["Version"].isdecimal()]
+    published = [version for version in versions if version["Version"].isdecimal()]  # excludes "$LATEST"
     return sorted(published, key=lambda version: int(version["Version"]), reverse=True)
 
 

@@ -19,7 +19,7 @@ MAX_LISTED_NAMES = 30
 def review_switch(access: ConnectionConfig, state: HostState[App], goal: Goal) -> ResolvedParameters:
     """Return the risks and warnings of rolling back to the release in `goal`, or the reason why it is impossible."""
     app = state.resource
-    code_only = is_code_only(access)
+    code_only = is_code_only(access)  # the connection restores a release's code, but not its config vars
     if error := get_scope_error(app):
         return ResolvedParameters(refusals=(error,))
     if goal.is_requested(state):  # Heroku was already asked to run it, so nothing would be sent
@@ -27,23 +27,25 @@ def review_switch(access: ConnectionConfig, state: HostState[App], goal: Goal) -
 
     target = app.releases[goal.reference]
     current = app.current or {}
-    slug = _fetch_slug(access, target)
+    slug = _fetch_slug(access, target)  # Heroku's build artifact
     if slug and slug.get("deleted_at"):
         return ResolvedParameters(refusals=(f"Heroku has deleted the slug of {goal.label}.",))
 
     warnings = [*list_app_warnings(access, app), *_list_release_warnings(goal, target, current, slug)]
     target_artifact = get_artifact(target)
     runs_same_code = bool(target_artifact) and target_artifact == get_artifact(current)
-    if runs_same_code and goal.reference != state.desired:
+    is_other_release = goal.reference != state.desired  # than the one that Heroku is set to run
+    if runs_same_code and is_other_release:
         message = _describe_same_code(state, goal)
         if code_only:
             return ResolvedParameters(refusals=(f"A code-only rollback would change nothing. {message}",))
         warnings.append(message)
 
-    risks = [] if code_only else _list_config_risks(access, goal)
+    risks: list[str] = []
     if code_only:
         summary = "This connection rolls back code only, so config vars keep their current values."
     else:
+        risks = _list_config_risks(access, goal)
         summary = "Config vars are restored too." if risks else f"The config vars are the same in {goal.label}."
     warning_notes = [("warning", warning) for warning in warnings]
     return ResolvedParameters(notes=[("ok", summary), *warning_notes], risks=risks)

@@ -30,7 +30,7 @@ INVERSE_ACTIONS = {PAUSE.name: UNPAUSE.name, UNPAUSE.name: PAUSE.name}
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether the project is paused. A missing `paused` field means that it is not."""
     body = production_state.fetch_project(access)
-    if not isinstance(dig(body, "id"), str):
+    if not isinstance(dig(body, "id"), str):  # the response does not describe a project
         return Observation(ObservedState.UNREADABLE, "Vercel did not report whether the project is paused.")
     paused = dig(body, "paused") is True
     text = "The project is paused. Visitors see a Vercel error page." if paused else "The project is not paused."

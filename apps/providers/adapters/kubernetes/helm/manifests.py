@@ -140,7 +140,7 @@ class ObjectReader:
         return desired
 
     def find_field_manager(self, resources: Iterable[Resource]) -> str:
-        """Return the field manager that deploys the release. Raises ProviderError.
+        """Return the field manager that deploys the release: the owner of its name annotation. Raises ProviderError.
 
         Helm uses the name of its executable, which differs in tools that embed it, such as Flux's helm-controller.
         """
