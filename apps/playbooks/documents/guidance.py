@@ -266,8 +266,8 @@ class GuidanceExtractor:
         text = entry.text
         checklists = self.fields.setdefault("checklists", [])
         checklist = next((candidate for candidate in checklists if candidate["title"] == title), None)
-        list_to_extend = checklist["items"] if checklist else checklists
-        if not text or len(list_to_extend) >= MAX_ENTRIES:
+        entry_count = len(checklist["items"]) if checklist else len(checklists)  # one limit applies to both lists
+        if not text or entry_count >= MAX_ENTRIES:
             self._to_background(entry)
             return
         if checklist is None:
@@ -303,10 +303,10 @@ class GuidanceExtractor:
             self._to_background(entry)
 
     def _rule(self, entry: _Entry) -> None:
-        """Add a decision matrix row to `when_to_use` as text, and to `decisions` if it parses as a rule."""
+        """Import a decision table row as “when to use” text and, if it can be evaluated, also as a decision rule."""
         row = parse_row(entry.block, self.severity_from_zero, self.draft_names)
         line = entry.block.first_line
-        if row.draft_name and row.draft_name != self.name:  # the row belongs to another draft
+        if row.draft_name and row.draft_name != self.name:  # it recommends another playbook in the same document
             self.skipped_lines.add(line)
             return
         self._note_approvers(entry)
@@ -333,8 +333,8 @@ class GuidanceExtractor:
             return
 
         audience = _detect_audience((message.name, entry.label, *entry.context))
-        title = re.sub(r"(?i) templates?$", "", message.name or entry.label)
-        name = title[: MAX_NAME_LENGTH - 10] or "Message"  # leaves room for a number
+        title = re.sub(r"(?i) templates?$", "", message.name or entry.label)  # “Outage template” becomes “Outage”
+        name = title[: MAX_NAME_LENGTH - 10] or "Message"  # leaves room to number a duplicate name
         existing_names = [existing["name"] for existing in self.fields.get("messages", [])]
         if name in existing_names:
             name += f" ({len(existing_names) + 1})"
@@ -358,9 +358,9 @@ class GuidanceExtractor:
         for entry in entries:
             has_extra_content = entry.has_code or not people.names_only_approvers(entry.block)
             if not rule:
-                self._to_background(entry)  # reported as background
+                self._to_background(entry)
             elif review_prompt or has_extra_content:
-                self._copy_to_background(entry)  # still reported as approvers
+                self._copy_to_background(entry)  # a copy, because the entry also contributes to the rule
 
         first_line = entries[0].block.first_line
         # `_add_approvals` flags any of these roles that the final rule omits.
@@ -372,7 +372,7 @@ class GuidanceExtractor:
         return rule
 
     def _add_approvals(self) -> None:
-        """Set the playbook's approval rule, and flag for review any approver that the document names but it omits."""
+        """Set the playbook's approval rule, and ask the author to review any named approver that the rule lacks."""
         rule = self._parse_approval_entries(self._approval_entries) if self._approval_entries else {}
         if self._required_roles:
             # A prerequisite demands these roles at every severity, so one `all_of` list replaces the parsed rule.

@@ -108,6 +108,7 @@ def _can_write_data(spec: StepSpec) -> bool:
 
 def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, object]:
     """Summarise whether the older code is compatible with the current database schema."""
+    # "met" is true if no incompatibility is known, or if a step of the plan changes the database to resolve it.
     has_unresolved_incompatibility = not schema_verdict["met"]
     if has_unresolved_incompatibility:
         return {
@@ -183,7 +184,7 @@ def describe_step(spec: StepSpec) -> str:
         return instructions_to_text(spec["instructions"])
     if spec["kind"] == "gate":
         return "The run waits for approval"
-    if preview := spec.get("preview"):
+    if preview := spec.get("preview"):  # the parameters as rendered at planning time
         return " · ".join(_format_message_field(name, value) for name, value in preview.items() if value)
     return " · ".join(f"{name} {_format_parameter(value)}" for name, value in spec["parameters"].items())
 
