@@ -116,10 +116,10 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Model |
         reason, "reason", "Enter the reason you cannot wait for approval. The reason will be visible to everyone."
     )
     organisation = _lock_organisation(by.organisation_id)
-    may(by, PROPOSE, environment).raise_if_denied()
+    may(by, PROPOSE, environment).raise_if_denied()  # first, so that this denial does not get a break-glass error code
     permission = may_open(by, environment, allowed=organisation.break_glass_allowed)
     if not permission:
-        # Every other denial uses the code for an earlier session that has not been reviewed.
+        # "review_missing" (an earlier session is unreviewed) also serves as the code for the remaining denials.
         code = "break_glass_off" if permission.reason == DISABLED_MESSAGE else "review_missing"
         raise ForbiddenError(permission.reason, code=code)
 

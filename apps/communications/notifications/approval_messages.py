@@ -52,7 +52,8 @@ class ApprovalMessage:
         The incident's title is hidden if it is outside `visibility`, except in its thread, which already shows it.
         """
         visible = self.requests
-        if self.status:  # set for a coordinated rollback
+        group_status = self.status  # None unless this is a coordinated rollback
+        if group_status:
             visible = [request for request in self.requests if visibility.includes(get_scope(request))]
 
         lines = [self.subject]
@@ -60,8 +61,8 @@ class ApprovalMessage:
             title_visibility = FULL_VISIBILITY if is_in_thread else visibility
             lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
         lines += self._list_warnings(visible)
-        if self.status:
-            lines += group_progress.describe_stages(self.status, visibility)
+        if group_status:
+            lines += group_progress.describe_stages(group_status, visibility)
 
         rules = [request.rule for request in visible if not needs_no_approvers(request)]
         approvers = _deduplicate(format_approvers(rule, self.role_names) for rule in rules)

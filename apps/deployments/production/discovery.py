@@ -31,10 +31,13 @@ def get_or_create_release(
     else:
         references = hosted.references if hosted else (reference,)
         existing = _find_registered(environment, references)
-    if existing:
-        return existing
+    return existing or _create_discovered_release(environment, reference, hosted, observed_at)
 
-    # Text from the provider is truncated to fit its column.
+
+def _create_discovered_release(
+    environment: Environment, reference: str, hosted: HostedDeployment | None, observed_at: datetime
+) -> Deployment:
+    """Store a release that CI has not registered. Text from the hosting provider is truncated to fit its column."""
     version = infer_version(reference, hosted)[:100]
     fields: deployment_identity.IdentityFields = {
         "reference": reference[:200],
@@ -77,7 +80,8 @@ def get_or_create_listed(environment: Environment, hosted: HostedDeployment, rep
     if live.reference in references and deployment.reference in references:
         positions_older = references.index(deployment.reference) - references.index(live.reference)
         if positions_older > 0:
-            deployment.deployed_at = min(deployment.deployed_at, live.deployed_at - positions_older * ORDER_STEP)
+            backdated_at = live.deployed_at - positions_older * ORDER_STEP
+            deployment.deployed_at = min(deployment.deployed_at, backdated_at)
             deployment.save(update_fields=["deployed_at"])
     return deployment
 

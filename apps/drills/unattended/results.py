@@ -79,7 +79,11 @@ def _follow(drill: Drill) -> bool:
             return False
         _record_result(drill, run)
         return True
+    return _follow_unfinished_run(drill, run, elapsed)
 
+
+def _follow_unfinished_run(drill: Drill, run: Rollback, elapsed: timedelta) -> bool:
+    """Stop the run if necessary, and fail the drill if the run will not stop. Return True if the drill was closed."""
     total_timeout_seconds = sum(run.steps.values_list("timeout_seconds", flat=True))
     is_overdue = elapsed > MAX_OVERRUN + timedelta(seconds=total_timeout_seconds)
     if not run.cancel_requested:
@@ -143,7 +147,8 @@ def _record_result(drill: Drill, run: Rollback) -> None:
     elif run.state == RollbackState.SUPERSEDED:
         skip(drill, f"{run.reason} The changes were not undone. {_summarize_changes(run)}")
     else:  # for example, the run was cancelled, or it succeeded without restoring the environment
-        outcome = Outcome.FAILED if not is_restored or failures else ""  # no outcome marks the drill as skipped
+        has_problems = bool(failures) or not is_restored
+        outcome = Outcome.FAILED if has_problems else ""  # no outcome marks the drill as skipped
         summary = f"{run.reference}: {run.get_state_display()}. {run.reason} {environment_note}"
         _close(drill, outcome, summary, is_restored=is_restored)
 
@@ -184,25 +189,33 @@ def _close(drill: Drill, outcome: str, summary: str, *, is_restored: bool = True
     incident_note = ""  # says why the incident could not be resolved
     if is_restored:
         incident_note = _resolve_incident(locked_drill)
-    single_line_summary = " ".join(f"{summary} {incident_note}".split())
-    transition(locked_drill, DrillState.HELD if outcome else DrillState.CALLED_OFF)
-    locked_drill.outcome = outcome
-    locked_drill.ended_at = database_now()
-    locked_drill.lessons = single_line_summary[: lifecycle.MAX_TEXT_LENGTH]  # holds an unattended drill's summary
-    locked_drill.save()
+    _save_outcome(locked_drill, outcome, f"{summary} {incident_note}")
+    _record_outcome_event(locked_drill, schedule.playbook.name)
 
-    details: dict[str, Any] = {"playbook": schedule.playbook.name, "incident": locked_drill.incident_id}
-    if outcome:
-        label = Outcome(outcome).label.lower()
-        record_event(events.COMPLETED, locked_drill, by=SYSTEM, outcome=label, lessons=locked_drill.lessons, **details)
-    else:
-        record_event(events.SKIPPED, locked_drill, by=SYSTEM, reason=locked_drill.lessons, **details)
-
-    if schedule.every_days is None:
+    if schedule.every_days is None:  # a one-off drill
         pre_approvals.end(schedule.pre_approval, by=SYSTEM, reason="its only drill has ended")
     passed_cleanly = outcome == Outcome.WORKED and not incident_note
     if not passed_cleanly:
         notifications.notify_of_result(schedule, locked_drill)
+
+
+def _save_outcome(drill: Drill, outcome: str, summary: str) -> None:
+    """Mark the drill as completed (HELD) or, if it has no outcome, as cancelled."""
+    single_line_summary = " ".join(summary.split())
+    transition(drill, DrillState.HELD if outcome else DrillState.CALLED_OFF)
+    drill.outcome = outcome
+    drill.ended_at = database_now()
+    drill.lessons = single_line_summary[: lifecycle.MAX_TEXT_LENGTH]  # unattended drills keep their summary here
+    drill.save()
+
+
+def _record_outcome_event(drill: Drill, playbook_name: str) -> None:
+    details: dict[str, Any] = {"playbook": playbook_name, "incident": drill.incident_id}
+    if drill.outcome:
+        label = Outcome(drill.outcome).label.lower()
+        record_event(events.COMPLETED, drill, by=SYSTEM, outcome=label, lessons=drill.lessons, **details)
+    else:
+        record_event(events.SKIPPED, drill, by=SYSTEM, reason=drill.lessons, **details)
 
 
 def _resolve_incident(drill: Drill) -> str:

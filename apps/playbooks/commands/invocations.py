@@ -88,33 +88,47 @@ def _split_line(line: str, index: int) -> Iterator[Invocation]:
 
     `index` is the line's position in its script.
     """
-    pipeline: list[list[str]] = [[]]  # the words of each command in the current pipeline
-    start = end = 0  # the current pipeline's span in `line`
+    tokens: list[re.Match[str]] = []  # of the current pipeline
     previous_operator = ""
     for token in TOKEN_RE.finditer(f"{line}\n"):  # the newline ends the last pipeline
         if token["comment"]:
             continue
         operator = token["operator"]
-        has_words = any(pipeline)
-        ends_pipeline = operator not in (None, "|", "<")  # such as `&&`, `||`, `;` or the final newline
-        if ends_pipeline:
-            if has_words:
-                commands = tuple(_strip_prefixes(words) for words in pipeline)
-                is_conditional = previous_operator == "||" or operator == "||"
-                yield Invocation(line[start:end], commands, index, is_conditional)
-            pipeline = [[]]
-            previous_operator = operator
+        continues_pipeline = operator in (None, "|", "<")
+        if continues_pipeline:
+            tokens.append(token)
             continue
+        is_conditional = previous_operator == "||" or operator == "||"
+        if invocation := _build_invocation(line, index, tokens, is_conditional=is_conditional):
+            yield invocation
+        tokens = []
+        previous_operator = operator
 
-        if not has_words:
-            start = token.start()
-        end = token.end()
+
+def _build_invocation(
+    line: str, index: int, tokens: Sequence[re.Match[str]], *, is_conditional: bool
+) -> Invocation | None:
+    """Build an invocation from the tokens of one pipeline in script line `index`. Return None if it has no command."""
+    command_tokens = [token for token in tokens if token["word"] or token["operator"] == "<"]
+    if not command_tokens:
+        return None
+    text = line[command_tokens[0].start() : tokens[-1].end()]
+    commands = tuple(_strip_prefixes(words) for words in _split_pipeline(tokens))
+    return Invocation(text, commands, index, is_conditional)
+
+
+def _split_pipeline(tokens: Sequence[re.Match[str]]) -> list[list[str]]:
+    """Return the unquoted words of each command in a pipeline: `a -x | b` gives `[["a", "-x"], ["b"]]`."""
+    pipeline: list[list[str]] = [[]]
+    for token in tokens:
+        operator = token["operator"]
         if token["word"]:
             pipeline[-1].append(QUOTED_RE.sub(_unquote, token["word"]))
         elif operator == "|":
             pipeline.append([])
         elif operator == "<":
             pipeline.insert(0, ["cat"])  # input from a file is treated as `cat FILE | command`
+    return pipeline
 
 
 def _unquote(match: re.Match[str]) -> str:
@@ -136,8 +150,8 @@ def _strip_prefixes(words: list[str]) -> Words:
     while index < len(words):
         word = words[index]
         is_wrapper_option = index > 0 and word.startswith("-")
-        is_two_word_wrapper = " ".join(words[index : index + 2]) in WRAPPERS
-        is_option_with_value = is_wrapper_option and word in ("-u", "--user")
+        is_two_word_wrapper = " ".join(words[index : index + 2]) in WRAPPERS  # such as `pnpm exec`
+        is_option_with_value = is_wrapper_option and word in ("-u", "--user")  # as in `sudo -u app`
         is_prefix = word in WRAPPERS or word in KEYWORDS or ASSIGNMENT_RE.match(word)
         if is_two_word_wrapper or is_option_with_value:
             index += 2

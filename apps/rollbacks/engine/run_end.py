@@ -78,7 +78,7 @@ def start_compensation(leased_run: LeasedRun) -> None:
 
 def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
     """Move the run to a final or paused state and apply the side effects: events, checklists, incident state."""
-    with leased_run.fenced_if_unchanged() as run:
+    with leased_run.fenced_if_unchanged() as run:  # a transaction that requires this worker to still hold the lease
         effect_summary = ""
         if state in {RollbackState.CANCELLED, RollbackState.FAILED}:
             steps = list(run.steps.prefetch_related("attempts"))
@@ -98,19 +98,24 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         if state in FINAL_STATES:
             _close_running_steps(leased_run)
         transition_run(run, state, reason=reason)
-        if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
-            checklists.record_playbook_use(run)
-        if state == RollbackState.PAUSED:
-            record_run_event(events.PAUSED, run, by=SYSTEM, title=run.title, reason=reason)
-        elif state == RollbackState.SUCCEEDED:
-            _handle_success(run)
-        elif state == RollbackState.CANCELLED:
-            record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=effect_summary)
-            _handle_halt(run, reason)
-        else:
-            record_run_event(events.FAILED, run, by=SYSTEM, title=run.title, reason=reason)
-            _handle_halt(run, reason)
+        _apply_end_effects(run, state, reason, effect_summary)
     failpoint("finished")
+
+
+def _apply_end_effects(run: Rollback, state: str, reason: str, effect_summary: str) -> None:
+    """Record that the run has paused or ended. If it has ended, also update its checklists and incident."""
+    if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
+        checklists.record_playbook_use(run)
+    if state == RollbackState.PAUSED:
+        record_run_event(events.PAUSED, run, by=SYSTEM, title=run.title, reason=reason)
+    elif state == RollbackState.SUCCEEDED:
+        _handle_success(run)
+    elif state == RollbackState.CANCELLED:
+        record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=effect_summary)
+        _handle_halt(run, reason)
+    else:
+        record_run_event(events.FAILED, run, by=SYSTEM, title=run.title, reason=reason)
+        _handle_halt(run, reason)
 
 
 def _close_running_steps(leased_run: LeasedRun) -> None:

@@ -57,7 +57,7 @@ def observe_status(access: ConnectionConfig, call: ActionCall) -> Observation:
 def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Set the incident's status with one write request. Never reopens a resolved incident."""
     key = call.parameters.get("key")  # a deduplication key, as an alternative to the incident's ID
-    if key and has_credential(access, "routing_key"):
+    if key and has_credential(access, "routing_key"):  # use the Events API, which needs no incident ID
         return page.send_event(access, attempt, call.action, key)  # a no-op unless the incident is open
 
     # The incident must be read to find its ID from a key, or to check that acknowledging it will not reopen it.
@@ -71,12 +71,16 @@ def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
         return rejected_outcome(
             "The incident is already resolved, and acknowledging it would reopen it. Nothing was sent."
         )
+    incident_id = str(dig(incident, "id") or call.parameters.get("incident"))
+    return _put_status(access, call, attempt, incident_id)
 
+
+def _put_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident_id: str) -> Outcome:
     status = STATUS_BY_ACTION[call.action]
     incident_fields: dict[str, object] = {"type": "incident_reference", "status": status}
     if resolution := call.parameters.get("resolution"):
         incident_fields["resolution"] = resolution
-    path = incident_path(str(dig(incident, "id") or call.parameters.get("incident")))
+    path = incident_path(incident_id)
     response = REST_API.mutate(access, attempt, "PUT", path, body={"incident": incident_fields})
     return outcomes.classify_status_change(response, REST_API.extract_error_text(access, response), status)
 
