@@ -92,7 +92,7 @@ def _read_cells(block: Block) -> _RowCells:
         header = strip_markdown(raw_header)
         text = strip_markdown(raw_text)
         column = next((name for name, pattern in COLUMN_PATTERNS if re.search(pattern, header.lower())), "")
-        # A time such as “> 500 ms” or “2x” is a latency condition, not a deadline.
+        # A "time" column normally has a response deadline, but “> 500 ms” or “2x” is a condition on latency.
         is_latency = column == "time" and re.match(r">|.{0,20}[0-9] ?(?:x|ms)\b", text)
         if THRESHOLD_HEADER_RE.fullmatch(header) and conditions:  # join cells such as “Error rate” and “>5%”
             previous = conditions.pop()
@@ -108,7 +108,10 @@ def _read_cells(block: Block) -> _RowCells:
 
 @cache_per_block
 def parse_row(block: Block, severity_from_zero: bool, draft_names: tuple[str, ...]) -> ParsedRow:
-    """Convert a row of a decision table to a rule, or report why it cannot be. A row without a severity is ignored."""
+    """Convert a row of a decision table to a rule, or report why it cannot be. A row without a severity is ignored.
+
+    `draft_names` are the playbooks found in the document. `severity_from_zero` means that its scale starts at SEV0.
+    """
     columns, conditions = _read_cells(block)
     action = _parse_action(columns.get("action", ""), draft_names)
     severity = parse_severity(columns.get("severity", ""), from_zero=severity_from_zero, is_cell=True)
@@ -151,10 +154,11 @@ def _parse_conditions(cells: list[_Cell]) -> Fields:
         return {}
 
     has_error_rate_bound = any(name.startswith("error_rate") for name in bounds)
-    has_other_symptom = any(symptom != "errors" for symptom in symptoms)
-    if has_error_rate_bound and not has_other_symptom:
-        # Without an upper bound, the rule also covers a complete outage.
-        symptoms = ["errors"] if "error_rate_up_to_percent" in bounds else ["errors", "outage"]
+    is_only_about_errors = all(symptom == "errors" for symptom in symptoms)
+    if has_error_rate_bound and is_only_about_errors:
+        symptoms = ["errors"]
+        if "error_rate_up_to_percent" not in bounds:  # “error rate >5%” also covers a complete outage
+            symptoms.append("outage")
     rule: Fields = {"issue": ", ".join(descriptions)}
     if symptoms:
         rule["wrong"] = list(dict.fromkeys(symptoms))  # the playbook key for symptoms
@@ -179,13 +183,14 @@ def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
     matches = list(BOUND_RE.finditer(cell.text))
     if not matches:
         return {}
-    subject = SUBJECT_RE.search(cell.text) or SUBJECT_RE.search(cell.header)
+    subject = SUBJECT_RE.search(cell.text) or SUBJECT_RE.search(cell.header)  # what is counted: users or errors
     if subject is None:
         return None
     is_error_rate = bool(subject["errors"])
     has_other_symptom = any(symptom != "errors" for symptom in symptoms)
     if is_error_rate and has_other_symptom:  # such as payment errors, which are not the overall error rate
         return None
+
     limits = {}
     for match in matches:
         is_lower_bound, limit, range_start, range_end = match.groups()
@@ -203,33 +208,33 @@ def _parse_bounds(cell: _Cell, symptoms: list[str]) -> Fields | None:
 def _describe_condition(cell: _Cell, symptoms: list[str]) -> str:
     """Return the cell as a phrase that stands alone, such as “>10% of users affected” or “Error rate >5%”."""
     is_share_of_users = BOUND_RE.search(cell.text) and re.search(r"users?$", cell.text)
-    if is_share_of_users and not symptoms:
+    if is_share_of_users and not symptoms:  # no symptom says what happens to them
         return f"{cell.text} affected"
     is_only_a_bound = not BOUND_RE.sub("", cell.text).strip()
     return f"{cell.header} {cell.text}" if is_only_a_bound else cell.text
 
 
 def _parse_action(text: str, draft_names: tuple[str, ...]) -> _Action:
-    """Parse a decision table's action cell into a recommendation and the draft playbook that will hold the rule.
+    """Parse a decision table's action cell into a recommendation and the playbook that will hold the rule.
 
-    The recommendation is "hotfix", "later" (defer) or "this" (run that playbook). The first two name no playbook, so
-    the first draft holds their rule. An empty `_Action()` means that the cell was not understood.
+    `draft_names` are the document's playbooks. The recommendation is "this" (run the playbook), or else "hotfix" or
+    "later", which are stored in the first playbook. An empty `_Action()` means that the cell was not understood.
     """
     hotfix = HOTFIX_RE.search(text)
     rollback = ROLLBACK_RE.search(text)
     first_draft = draft_names[0] if draft_names else ""
-    if hotfix:
+    if hotfix:  # in “hotfix or roll back”, the option that is mentioned first wins
         is_mentioned_first = rollback is None or hotfix.start() <= rollback.start()
         if is_mentioned_first:
             return _Action("hotfix", first_draft)
     if not rollback and DEFER_RE.search(text):
         return _Action("later", first_draft)
-    if NEGATION_RE.search(text):
+    if NEGATION_RE.search(text):  # it says only what not to do
         return _Action()
     if draft_name := _find_named_draft(text, draft_names):
         return _Action("this", draft_name)
-    is_unambiguous = len(draft_names) <= 1
-    return _Action("this") if rollback and is_unambiguous else _Action()
+    has_single_playbook = len(draft_names) <= 1  # a plain “roll back” can then mean only that one
+    return _Action("this") if rollback and has_single_playbook else _Action()
 
 
 def _find_named_draft(text: str, draft_names: tuple[str, ...]) -> str:

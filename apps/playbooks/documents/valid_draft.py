@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from copy import deepcopy
-from typing import Any
+from typing import Any, NamedTuple
 
 from apps.playbooks.definition.placeholders import escape_braces
 from apps.playbooks.definition.playbook import Definition
@@ -60,21 +60,11 @@ def _truncate(fields: dict[str, Any], omissions: list[str]) -> None:
 
 def _drop_invalid_fields(fields: dict[str, Any], problems: tuple[Problem, ...], omissions: list[str]) -> None:
     """Remove what `problems` refer to from `fields`, and note it in `omissions`. An invalid step becomes manual."""
-    problems_by_field = {}
-    for problem in problems:
-        if match := FIELD_PATH_RE.match(problem.path):  # such as `summary` or `steps[2]`
-            name, index_text = match.groups()
-            index = int(index_text) if index_text else WHOLE_FIELD
-            problems_by_field[name, index] = problem
-    if not problems_by_field:  # the playbook as a whole is at fault, so drop its largest optional field
-        optional_names = [key for key in fields if key not in REQUIRED_FIELDS]
-        largest_field = max(optional_names, key=lambda key: len(str(fields[key])), default="steps")
-        problems_by_field[largest_field, WHOLE_FIELD] = problems[0]
-
+    problems_by_field = _locate_problems(fields, problems)
     # Go backwards, so that deleting an entry does not shift the remaining indexes.
     for (name, index), problem in sorted(problems_by_field.items(), reverse=True):
         value = fields.get(name)
-        if name in FALLBACK_IDENTITY:
+        if name in FALLBACK_IDENTITY:  # the slug and the name are required, so use a default
             fields[name] = FALLBACK_IDENTITY[name]
         elif name == "steps":
             fields["steps"] = _make_step_manual(value, index)
@@ -86,16 +76,33 @@ def _drop_invalid_fields(fields: dict[str, Any], problems: tuple[Problem, ...], 
         omissions.append(f"{location}: {problem.message} It is kept in the source document.")
 
 
-def _make_step_manual(steps: object, index: int) -> list[dict[str, Any]]:
-    """Replace the invalid step at `index` with a plain manual one, whose instructions are under the key "human".
+class _FieldLocation(NamedTuple):
+    name: str
+    list_index: int  # WHOLE_FIELD unless it is one entry of a list
 
-    If there is no such step, or it is already that plain, all steps are replaced with `FALLBACK_STEP`.
-    """
+
+def _locate_problems(fields: dict[str, Any], problems: tuple[Problem, ...]) -> dict[_FieldLocation, Problem]:
+    """Key the problems by the field or list entry to drop. If none names one, pick the largest optional field."""
+    problems_by_field = {}
+    for problem in problems:
+        if match := FIELD_PATH_RE.match(problem.path):  # such as `summary` or `steps[2]`
+            name, index_text = match.groups()
+            index = int(index_text) if index_text else WHOLE_FIELD
+            problems_by_field[_FieldLocation(name, index)] = problem
+    if problems_by_field:
+        return problems_by_field
+    optional_names = [key for key in fields if key not in REQUIRED_FIELDS]
+    largest_field = max(optional_names, key=lambda key: len(str(fields[key])), default="steps")
+    return {_FieldLocation(largest_field, WHOLE_FIELD): problems[0]}
+
+
+def _make_step_manual(steps: object, index: int) -> list[dict[str, Any]]:
+    """Replace the invalid step at `index` with a manual one. If that cannot help, return only `FALLBACK_STEP`."""
     if not isinstance(steps, list) or not 0 <= index < len(steps):
         return [FALLBACK_STEP]
     step = steps[index]
-    is_already_manual = step.keys() == {"name", "human"}
-    if is_already_manual:
+    is_already_manual = step.keys() == {"name", "human"}  # "human" holds a manual step's instructions
+    if is_already_manual:  # and still invalid, so there is nothing left to simplify
         return [FALLBACK_STEP]
 
     name_words = str(step.get("name", "")).split()

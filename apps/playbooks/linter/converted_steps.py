@@ -34,9 +34,10 @@ def check_rollback_not_repeated(definition: Definition, catalogue: Catalogue) ->
 
 
 def _is_same_call(step: ActionStep, other: ActionStep) -> bool:
-    """Return True if the steps send the same request, and the conditions of one imply those of the other."""
-    conditions, other_conditions = set(step.only_if), set(other.only_if)
-    run_together = conditions <= other_conditions or other_conditions <= conditions
+    """Return True if the steps send the same request, and one of them runs whenever the other does."""
+    conditions = set(step.only_if)
+    other_conditions = set(other.only_if)
+    run_together = conditions.issubset(other_conditions) or other_conditions.issubset(conditions)
     return run_together and step.use == other.use and step.parameters == other.parameters
 
 
@@ -50,8 +51,9 @@ def check_destructive_alternatives(definition: Definition, catalogue: Catalogue)
             continue
         are_converted = previous.replaces and step.replaces  # `replaces` holds the original commands
         are_destructive = is_destructive(previous, catalogue) and is_destructive(step, catalogue)
-        has_same_context = previous.role == step.role and previous.only_if == step.only_if
-        if are_converted and are_destructive and has_same_context:
+        has_same_connection = previous.role == step.role
+        has_same_conditions = previous.only_if == step.only_if
+        if are_converted and are_destructive and has_same_connection and has_same_conditions:
             message = (
                 f"Steps {position - 1} and {position} are irreversible, and both run on the {step.role} connection."
             )
@@ -65,13 +67,7 @@ def check_command_provider_connected(definition: Definition, catalogue: Catalogu
     for position, step in enumerate_actions(definition):
         if step.role != "hosting" or not hosts:
             continue
-        original_script = Script(step.replaces)
-        command_providers = {}  # slug -> name of each provider whose CLI command this action replaced
-        for recognised_command in original_script.matches.values():
-            declaration = recognised_command.declaration
-            if declaration.use == step.use:
-                command_providers[declaration.provider.slug] = declaration.provider.name
-
+        command_providers = _get_replaced_providers(step)
         other_hosts = sorted(hosts.difference(command_providers))
         if command_providers and other_hosts:
             # Each catalogue entry carries its provider's slug and display name.
@@ -82,3 +78,14 @@ def check_command_provider_connected(definition: Definition, catalogue: Catalogu
             message = f"Step {position} replaces a command for {provider_names}, but would act on {host_names}."
             advice = "Limit the playbook to the services that the command is for, or make the step manual again."
             yield warning("other_provider", f"steps[{position - 1}]", message, advice, subject=other_hosts)
+
+
+def _get_replaced_providers(step: ActionStep) -> dict[str, str]:
+    """Return the name, by slug, of each provider whose CLI command was converted to this step's action."""
+    original_script = Script(step.replaces)
+    providers = {}
+    for recognised_command in original_script.matches.values():
+        declaration = recognised_command.declaration
+        if declaration.use == step.use:
+            providers[declaration.provider.slug] = declaration.provider.name
+    return providers

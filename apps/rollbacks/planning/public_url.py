@@ -12,7 +12,7 @@ from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 
 
 def skip_url_checks(definition: Definition, environment: Environment) -> StepSelection:
-    """Return the playbook without the checks and follow-up checks that cannot run, and the skipped checks.
+    """If the environment has no public URL, return the playbook without the checks that need one, and list those.
 
     Raises `InvalidInputError` if that would drop an approval or leave no step.
     """
@@ -21,9 +21,9 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
     reason = f"{environment} has no public URL"
     follow_up_checks = [check for stage in definition.verification for check in stage.checks]
     skipped = [step for step in (*definition.steps, *follow_up_checks) if _needs_public_url(step)]
-    steps = tuple(step for step in definition.steps if not _needs_public_url(step))
+    runnable_steps = tuple(step for step in definition.steps if not _needs_public_url(step))
     for check in skipped:
-        if check.approvals or not steps:
+        if check.approvals or not runnable_steps:
             obstacle = "it requires an approval" if check.approvals else "the playbook has no other step that can run"
             raise InvalidInputError(
                 f"“{check.name}” cannot run because {reason}, and cannot be skipped because {obstacle}. Enter "
@@ -37,7 +37,7 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
         runnable_checks = tuple(check for check in stage.checks if not _needs_public_url(check))
         stages.append(replace(stage, checks=runnable_checks))
     omitted = [OmittedStep(check.name, reason) for check in skipped]
-    return StepSelection(replace(definition, steps=steps, verification=tuple(stages)), omitted)
+    return StepSelection(replace(definition, steps=runnable_steps, verification=tuple(stages)), omitted)
 
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:

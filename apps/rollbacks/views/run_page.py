@@ -96,7 +96,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     approval_card = build_card(rollback.approval_request)
     role_labels = approval_card["names"]
     health = build_chart(focus_on(rollback.incident, rollback.environment), suspect, now)
-    active_toggles = list_active_toggles(rollback, plan, steps)
+    active_toggles = list_active_toggles(rollback, plan, steps)  # such as a maintenance page that is still on
     changes_release = makes_target_live(rollback)
     traffic_steps = _list_traffic_steps(steps, plan)
     blockers = _find_blockers(rollback, steps)
@@ -135,6 +135,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "forward_url": reverse("rollbacks:roll_forward", args=[rollback.environment_id]),
         "entries": list_run_entries(rollback, plan),
         "approval_card": approval_card,
+        # Tell approvers about safeguards that were recently weakened.
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
         "step_approval_cards": _list_step_approval_cards(rollback, steps),
         "checklists": _get_checklists(rollback),
@@ -175,14 +176,15 @@ def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
 
 
 def _get_checklists(rollback: Rollback) -> QuerySet[Checklist]:
-    """Return the incident's checklists for runs in this environment and, in its primary one, those without a run."""
+    """Return the checklists to show on the rollback's page: those of its incident's runs in the same environment."""
     survivor = rollback.incident.merged_into
-    if survivor:  # the incident was merged into this one, which took over the run's checklists
+    if survivor:  # a merge moved the checklists to the surviving incident, so show only this run's
         checklists = survivor.checklists.filter(rollback_id=rollback.pk)
     else:
         runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
         condition = Q(rollback_id__in=runs.values("pk"))
-        if rollback.environment_id == rollback.incident.environment_id:
+        is_primary_environment = rollback.environment_id == rollback.incident.environment_id
+        if is_primary_environment:  # also show the checklists that belong to no run
             condition |= Q(rollback_id=None)
         checklists = rollback.incident.checklists.filter(condition)
     return checklists.prefetch_related("items__completions__person")
@@ -228,7 +230,8 @@ def _build_source_context(
     keeps_release = not may_change_release
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
     version_box = formatting.build_version_box(rollback.previous, label)
-    error_note = _build_error_note(health) if rollback.approved_at is None else {}
+    is_before_start = rollback.approved_at is None
+    error_note = _build_error_note(health) if is_before_start else {}
     return {"keeps_release": keeps_release, "source_box": {**version_box, **error_note}}
 
 
@@ -260,12 +263,12 @@ FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
 def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
-    """Return the context of the bar ("rail") that shows elapsed time against the recovery time objective."""
-    recovery_at = get_recovered_at(rollback.incident)
-    deadline = get_recovery_deadline(rollback.incident)
-    ended_at = recovery_at or rollback.incident.resolved_at
+    """Return the context of the bar ("rail") that shows elapsed time against the recovery time objective (RTO)."""
+    recovered_at = get_recovered_at(rollback.incident)
+    deadline = get_recovery_deadline(rollback.incident)  # when the service's RTO expires
+    ended_at = recovered_at or rollback.incident.resolved_at
     marks = [{"at": rollback.approved_at, "label": "approved"}] if rollback.approved_at else []
-    if recovery_at:
+    if recovered_at:
         label = "recovered"
     elif ended_at:
         label = "merged" if rollback.incident.merged_into_id else "resolved"
@@ -277,7 +280,7 @@ def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
         "rail_label": label,
         "is_counting_down": ended_at is None and now < deadline,
         "rail_marks": marks,
-        "target_at": get_recovery_target_at(rollback),
+        "target_at": get_recovery_target_at(rollback),  # the playbook's own recovery target
     }
 
 
@@ -373,16 +376,18 @@ def _format_status_summary(
     if rollback.state == RollbackState.SUCCEEDED:
         return f"All required steps completed. {_describe_error_rate(health)}"
     if rollback.state not in {RollbackState.QUEUED, RollbackState.RUNNING}:
-        return format_with_versions(rollback.reason, rollback)
-    if waiting_step_row := find_step_awaiting_approval(steps):
-        return f"Step {waiting_step_row.position} is waiting for approval: {waiting_step_row.name}."
+        return format_with_versions(rollback.reason, rollback)  # the stored reason for its current state
+
+    if waiting_step := find_step_awaiting_approval(steps):
+        return f"Step {waiting_step.position} is waiting for approval: {waiting_step.name}."
     current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
     is_progressing = current_step is not None and _is_progressing(current_step)
     if blocker and not is_progressing:  # while a step is still progressing, report that instead
         return blocker
     activity = f"{current_step.name}." if current_step else "Starting the next step."
     progress = _describe_rollout(rollback, current_step, traffic_steps) or activity
-    return " ".join(filter(None, (progress, _describe_error_trend(health))))
+    error_trend = _describe_error_trend(health)
+    return f"{progress} {error_trend}" if error_trend else progress
 
 
 def _describe_error_rate(health: ChartData) -> str:
