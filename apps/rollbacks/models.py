@@ -187,10 +187,10 @@ class Rollback(OrganisationRow):
         return reverse("rollbacks:detail", args=[self.pk])
 
     def is_stale_in(self, environment: Environment) -> bool:
-        """Return whether the plan is outdated, because `environment` no longer runs the release that it replaces."""
+        """Return whether the plan is outdated, because the release that it replaces (`previous`) has changed."""
         rolls_back_release = self.kind == "rollback" and self.target_id != self.previous_id
-        if rolls_back_release and environment.desired_id is not None:
-            # A rollout is in progress (`desired`), so the release to replace may be the incoming one, not the live one.
+        if rolls_back_release and environment.desired_id is not None:  # a rollout is in progress
+            # The release to replace may be the incoming one, not the live one.
             return environment.rollback_source(self.target) != self.previous
         return environment.live_id != self.previous_id
 

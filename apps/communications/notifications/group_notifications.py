@@ -39,7 +39,7 @@ def get_recent_groups() -> QuerySet[RollbackGroup]:
 def announce_groups() -> int:
     """Announce each coordinated rollback that has started or recently ended. Return the number of messages queued."""
     groups = load_rows(get_recent_groups().select_related("joint_approval", "incident__commander", "requester"))
-    # Forget the groups that are no longer recent, to bound the cache.
+    # HANDLED_PHASES caches the (phase, group ID) pairs already announced. Forget older groups, to bound its size.
     recent_phases = product(["started", "ended"], [group.pk for group in groups])
     HANDLED_PHASES.intersection_update(recent_phases)
     return sum(process_each(groups, _announce_group))
@@ -71,8 +71,9 @@ def _announce_start(group: RollbackGroup) -> int:
 
 @transaction.atomic
 def _announce_end(group: RollbackGroup) -> int:
+    """Announce a coordinated rollback's result in chats and to people. Return the number of messages queued."""
     status = group_progress.load_status(group)
-    reason = f"ended:{group.pk}"
+    deduplication_key = f"ended:{group.pk}"
     if group.state == RollbackState.SUCCEEDED:
         subject = f"Completed: {group.title}"
         summary = "All required steps and checks passed in every environment."
@@ -89,15 +90,16 @@ def _announce_end(group: RollbackGroup) -> int:
         return "\n".join([subject, summary, *group_progress.describe_stages(status, visibility), *notes])
 
     people = list_failure_recipients(group)
-    queued_count = _post(status, render, reason, people)
-    return queued_count + notify_people(
+    chat_count = _post(status, render, deduplication_key, people)
+    personal_count = notify_people(
         RecipientChannels(people, group.incident, group.organisation_id),
         lambda person: render(get_internal_visibility(person)),
         subject=subject,
         link_url=group.get_absolute_url(),
-        reason=reason,
+        reason=deduplication_key,
         incident=group.incident,
     )
+    return chat_count + personal_count
 
 
 def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str, people: Iterable[Person] = ()) -> int:

@@ -18,7 +18,7 @@ from apps.communications.models import Component, Maintenance
 from apps.communications.updates.unannounced_incidents import get_unannounced_incidents
 from apps.incidents import scope
 from apps.incidents.environment_status import OPERATIONAL, get_statuses_by_incident
-from apps.incidents.health import get_health_by_environment
+from apps.incidents.health import Health, get_health_by_environment
 from apps.incidents.models import Incident
 
 HISTORY_DAYS = 90
@@ -60,22 +60,27 @@ def list_component_statuses(
         if component.pk in maintenance_ids:
             states.add("maintenance")
         health = health_by_environment[component.environment_id]
-
-        last_healthy_at = None
         if states:
-            state = next(candidate for candidate in WORST_FIRST if candidate in states)
+            worst_state = next(state for state in WORST_FIRST if state in states)
+            statuses.append(ComponentStatus(component.environment_id, component.name, worst_state))
         elif component.environment_id in unannounced_ids:
-            state = "unknown"  # an unpublished incident is not disclosed, but it rules out "working"
-        elif health.state == "in_order":  # recent measurements are within their thresholds
-            state = "working"
+            # An unpublished incident is not disclosed, but it rules out "working".
+            statuses.append(ComponentStatus(component.environment_id, component.name, "unknown"))
         else:
-            state = "unknown"
-            # "unmeasured" means no recent data, but an older measurement can show when the component last worked.
-            stale_measurement = health.primary_measurement if health.state == "unmeasured" else None
-            if stale_measurement and stale_measurement.is_within_threshold:
-                last_healthy_at = stale_measurement.at
-        statuses.append(ComponentStatus(component.environment_id, component.name, state, last_healthy_at))
+            statuses.append(_get_status_from_health(component, health))
     return statuses
+
+
+def _get_status_from_health(component: Component, health: Health) -> ComponentStatus:
+    """Return "working" if recent measurements are within their thresholds, otherwise "unknown"."""
+    if health.state == "in_order":
+        return ComponentStatus(component.environment_id, component.name, "working")
+    last_healthy_at = None
+    if health.state == "unmeasured":  # no recent data, but an older measurement can show when it last worked
+        measurement = health.primary_measurement
+        if measurement and measurement.is_within_threshold:
+            last_healthy_at = measurement.at
+    return ComponentStatus(component.environment_id, component.name, "unknown", last_healthy_at)
 
 
 def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UUID]:

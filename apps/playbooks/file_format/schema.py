@@ -98,13 +98,14 @@ def _add_deprecated_name(schema: dict[str, Any], field: dict[str, Any], old_name
 
 
 def build_stored_schema() -> dict[str, Any]:
-    """Return the playbook's JSON Schema with renamed fields under their original names only, for the editor's forms."""
-    fields: dict[str, Any] = {}
-    plain_schemas = {
-        name: PLAIN_FIELD_SCHEMAS[plain_field.kind](plain_field)
-        for name, plain_field in playbook.get_plain_fields().items()
-    }
+    """Return the playbook's JSON Schema for the editor's forms. Renamed fields appear only under their old names."""
+    plain_schemas = {}  # simple fields, such as text and numbers
+    for name, plain_field in playbook.get_plain_fields().items():
+        build_field_schema = PLAIN_FIELD_SCHEMAS[plain_field.kind]
+        plain_schemas[name] = build_field_schema(plain_field)
     all_schemas = playbook.order_by_field(plain_schemas | _special_field_schemas())
+
+    fields: dict[str, Any] = {}
     for name, field in all_schemas.items():
         fields[name] = field
         if alias := playbook.FIELD_ALIASES.get(name):

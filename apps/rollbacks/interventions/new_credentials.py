@@ -75,7 +75,7 @@ def _has_unreviewed_attempts(step: Step) -> bool:
     """Return True if the step has made an attempt since an operator last reviewed and retried it."""
     if step.reviewed_attempts is None:  # earlier versions stored only the highest reviewed number
         return step.attempts.filter(number__gt=step.last_reviewed_attempt).exists()
-    for attempt in step.attempts.all():
+    for attempt in step.attempts.all():  # numbered separately for each kind (apply or undo) and item acted on (`part`)
         last_reviewed_number = step.reviewed_attempts.get(f"{attempt.kind}:{attempt.part}", 0)
         if attempt.number > last_reviewed_number:
             return True

@@ -48,22 +48,27 @@ def live(access: ConnectionConfig) -> LiveRelease:
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     deployed = find_deployed(history)
-    hosted = _list_hosted_deployments(ref, history)
+    deployments = _list_hosted_deployments(ref, history)
     if deployed is None:
-        return LiveRelease("", f"Helm (no deployed revision of {ref.name})", deployments=hosted)
+        return LiveRelease("", f"Helm (no deployed revision of {ref.name})", deployments=deployments)
 
     workload = fetch_main_workload(access, ref, deployed)
     live_release = _find_live_release(access, history, deployed, workload)
-    serving = next((revision for revision in history if str(revision.number) == live_release.reference), None)
+    live_revision = next((revision for revision in history if str(revision.number) == live_release.reference), None)
     # Read the digest only after the rollout: until then, ready pods may be older ones with the same image reference.
-    if serving and workload and rollout.get_progress(workload).is_complete:
+    if live_revision and workload and rollout.get_progress(workload).is_complete:
         pods = digests.list_pods_if_readable(access, workload)
-        digest = digests.get_serving_digest(pods, serving.image)
-        hosted = tuple(
-            replace(release, image_digest=digest) if release.reference == live_release.reference else release
-            for release in hosted
-        )
-    return replace(live_release, deployments=hosted)
+        digest = digests.get_serving_digest(pods, live_revision.image)
+        deployments = _with_digest(deployments, live_release.reference, digest)
+    return replace(live_release, deployments=deployments)
+
+
+def _with_digest(deployments: Sequence[HostedDeployment], reference: str, digest: str) -> tuple[HostedDeployment, ...]:
+    """Return the deployments, with the image digest set on the one that has this reference."""
+    return tuple(
+        replace(deployment, image_digest=digest) if deployment.reference == reference else deployment
+        for deployment in deployments
+    )
 
 
 def _find_live_release(
@@ -78,8 +83,8 @@ def _find_live_release(
     target of an unfinished rollout.
     """
     latest = history[0]
-    is_unfinished = latest.status == FAILED or latest.status.startswith("pending")
-    has_unfinished_change = is_unfinished and latest.fingerprint != deployed.fingerprint
+    is_pending_or_failed = latest.status == FAILED or latest.status.startswith("pending")
+    has_unfinished_change = is_pending_or_failed and latest.fingerprint != deployed.fingerprint  # manifests differ
     desired = latest if has_unfinished_change else deployed
 
     state = _get_rollout_state(access, workload)
@@ -106,15 +111,16 @@ def _find_live_release(
 def _find_stuck_release(
     state: RolloutState, history: Sequence[HelmRevision], deployed: HelmRevision, desired: HelmRevision
 ) -> LiveRelease | None:
-    """Describe a stuck rollout: the spec has a new image, but the pods of an older revision still serve the traffic.
+    """Return which revision serves and which is stuck, or None unless the workload's rollout is stuck.
 
-    Revisions can share an image, so `desired` and `deployed` are tried before the rest of the history.
+    `deployed` is the revision that Helm marks as deployed, and `desired` is the one that it last tried to apply.
     """
+    # Revisions can share an image, so each search tries the likeliest revision first.
     stuck = _find_by_image((desired, *history), state.desired_image)
     if not state.stuck_reason or stuck is None:
         return None
-    others = [revision for revision in (deployed, *history) if revision.fingerprint != stuck.fingerprint]
-    serving = _find_by_image(others, state.serving_image)
+    with_other_content = [revision for revision in (deployed, *history) if revision.fingerprint != stuck.fingerprint]
+    serving = _find_by_image(with_other_content, state.serving_image)
     if serving is None:
         return None
     return LiveRelease(
@@ -183,7 +189,7 @@ def list_current_objects(
     reader = manifests.ObjectReader(access, ref)
     deployed_or_latest = find_deployed(history) or history[0]
     objects = {}
-    for revision in history:
+    for revision in history:  # latest first, so the deployed revision's version of an object wins
         if revision.number >= deployed_or_latest.number:
             for resource in list_objects(access, ref, revision):
                 objects[reader.key(resource)] = resource
@@ -223,13 +229,11 @@ def _build_hosted_deployment(
 
 
 def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -> tuple[ContainerImage, ...]:
-    """Return the images that a rollback to `revision` would pull.
-
-    If its main image has the same name and tag as the deployed one, it is pulled by digest to tell them apart.
-    """
-    reused_image = revision.image if deployed and deployed.image == revision.image else ""
+    """Return the images that a rollback to `revision` would pull."""
+    # If both revisions use the same name and tag, only the digest tells their main images apart.
+    ambiguous_name = revision.image if deployed and deployed.image == revision.image else ""
     return tuple(
-        replace(image, pins_digest=True) if image.name == reused_image else image for image in revision.pulled_images
+        replace(image, pins_digest=True) if image.name == ambiguous_name else image for image in revision.pulled_images
     )
 
 
