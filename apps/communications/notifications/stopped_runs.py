@@ -142,16 +142,22 @@ def _load_group_stoppage(group: RollbackGroup) -> Stoppage:
     stuck = [member for member in status.members if member.state == RollbackState.NEEDS_OPERATOR]
     # `unverified` runs have not succeeded, so those that have finished count as failed.
     failed = [member for member in status.unverified if member.state in FINAL_STATES]
+    return Stoppage([*stuck, *failed], _find_group_stop_event(group), status)
 
-    # Use the earliest stop since the last state change, so that members that stop later do not restart the reminders.
+
+def _find_group_stop_event(group: RollbackGroup) -> Event | None:
+    """Return the first "needs operator" event since the group's last state change, or None.
+
+    Reminders are timed from that event, so that members that stop later do not restart them.
+    """
     kinds = [group_events.NEEDS_OPERATOR.name, group_events.STATE_CHANGED.name]
     history = Event.objects.for_incident(group.incident_id).filter(subject_id=str(group.pk), kind__in=kinds)
     stop_event = None
-    for event in history.order_by("-pk"):
+    for event in history.order_by("-pk"):  # newest first
         if event.kind != group_events.NEEDS_OPERATOR.name:
             break
         stop_event = event
-    return Stoppage([*stuck, *failed], stop_event, status)
+    return stop_event
 
 
 def _notify_if_due(stoppage: Stoppage, now: datetime) -> int:
@@ -231,8 +237,8 @@ def _queue_notifications(
 ) -> list[str]:
     """Queue the message about a stopped rollback for chats, people, notification rules and the pager.
 
-    `render` writes the message for a reader's visibility, and `round_key` deduplicates this round of notifications. The
-    pager is triggered only in the first round, because it repeats by itself. Return the names of the channels.
+    `render` writes the message for a reader's visibility, and `round_key` deduplicates this round of notifications.
+    Return the names of the channels.
     """
     run = stoppage.runs[0]
     incident = run.incident
@@ -275,7 +281,7 @@ def _queue_notifications(
     if pagers:
         pager = pagers[0]
         channel_names.append(pager.name)
-        if is_first:
+        if is_first:  # a pager sends its own reminders
             text = render(group_progress.get_channel_visibility(pager, incident)).text
             enqueue(pager, text, reason=round_key, subject=message.subject, incident=incident)
     return channel_names

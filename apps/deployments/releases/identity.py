@@ -37,9 +37,13 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
         return True
     if all(deployment.commit for deployment in deployments):
         return False
+    return _was_rolled_back_to_same_label(environment, deployments, name)  # then it had two meanings
 
-    # Some commits are unknown. If one deployment of this version was rolled back and the rollback's target (the pinned
-    # deployment) has the same version, then the two must differ.
+
+def _was_rolled_back_to_same_label(
+    environment: Environment, deployments: Sequence[Deployment], name: ReleaseName
+) -> bool:
+    """Return whether one of `deployments` was rolled back, and the environment is pinned to one labelled `name`."""
     pin = get_active_pin(environment)
     if pin is None or not _has_label(pin.deployment, name):
         return False
@@ -90,13 +94,7 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
     name = resolution.name
     is_known_image = any(name.has_digest(get_digest(match)) for match in resolution.matches)
     if is_known_image:
-        verdicts = _list_verdicts(environment, resolution.matches)
-        if not any(get_commit(match) for match in resolution.matches):
-            # No commit is stored for the image, so also search by the commit in the name. Search by the name's version
-            # as well, but only if the image was never deployed.
-            was_deployed = any(match.confirmed or match.served_at for match in resolution.matches)
-            name_without_version = replace(name, text="", label="", number="")
-            verdicts += _list_code_verdicts(environment, name_without_version if was_deployed else name)
+        verdicts = _list_known_image_verdicts(environment, resolution)
     else:
         verdicts = _list_verdicts(environment, [*resolution.candidates, *resolution.other_builds])
         if name.digest:  # a new image inherits verdicts about its code, but not those about another build
@@ -113,24 +111,39 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
     ]
 
 
+def _list_known_image_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:
+    """Return the verdicts on the deployments that match an image digest, and on the code that the image contains."""
+    verdicts = _list_verdicts(environment, resolution.matches)
+    if any(get_commit(match) for match in resolution.matches):
+        return verdicts
+
+    # No commit is stored for the image, so identify its code by the name that the caller supplied.
+    name = resolution.name
+    was_deployed = any(match.confirmed or match.served_at for match in resolution.matches)
+    if was_deployed:
+        name = replace(name, text="", label="", number="")  # search by commit, and not by version
+    return verdicts + _list_code_verdicts(environment, name)
+
+
 def is_build_rollback(verdict: Verdict) -> bool:
-    """Return whether the verdict is a rollback to another image of the same code, which blames only the build."""
-    marked = verdict.deployment
-    target = marked.rolled_back_to if verdict.kind == ROLLED_BACK else None
+    """Return whether the verdict records a rollback to a different image that was built from the same code."""
+    source = verdict.deployment
+    target = source.rolled_back_to if verdict.kind == ROLLED_BACK else None
     if target is None:
         return False
-    marked_digest = get_digest(marked)
-    if not marked_digest or marked_digest == get_digest(target):
+    source_digest = get_digest(source)
+    if not source_digest or source_digest == get_digest(target):
         return False
-    if get_commit(marked) and get_commit(target):
-        return is_same_commit(get_commit(marked), get_commit(target))
-    return parse_name(marked.version).has_same_label(parse_name(target.version))
+    if get_commit(source) and get_commit(target):
+        return is_same_commit(get_commit(source), get_commit(target))
+    return parse_name(source.version).has_same_label(parse_name(target.version))
 
 
 def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) -> list[Verdict]:
     """Return the distinct verdicts on these deployments' releases that apply in the environment."""
     by_release = get_release_verdicts(deployment.release_id for deployment in deployments)
     verdicts = [verdict for release_verdicts in by_release.values() for verdict in release_verdicts]
+    # A deployment that is not linked to a release has only its own verdicts.
     unlinked_ids = [deployment.pk for deployment in deployments if deployment.release_id is None]
     verdicts += list_verdicts(Deployment.objects.filter(pk__in=unlinked_ids))
     distinct = {(verdict.kind, verdict.deployment.pk): verdict for verdict in verdicts}
@@ -146,8 +159,8 @@ def _list_code_verdicts(environment: Environment, name: ReleaseName) -> list[Ver
 def _select_for_new_build(verdicts: Sequence[Verdict]) -> list[Verdict]:
     """Return the verdicts (rolled-back or known-bad marks) that carry over to a new image of the same code.
 
-    A rollback to another image of the same code blames the build, not the code. Such a rollback is omitted, and so is
-    any known-bad mark on that build.
+    If a release was rolled back to another image of the same code, then its build was at fault and not the code, so
+    neither that rollback nor a known-bad mark on that release carries over.
     """
     faulty_build_ids = {verdict.deployment.release_id for verdict in verdicts if is_build_rollback(verdict)}
     selected = []
@@ -167,7 +180,7 @@ def _has_label(deployment: Deployment, name: ReleaseName) -> bool:
 
 
 def _was_label_rolled_back(deployment: Deployment, name: ReleaseName) -> bool:
-    """Return True if the deployment has this label and was rolled back, unless to a target with the same label."""
+    """Return True if the deployment has `name`'s version label and was rolled back to a different or unknown one."""
     if not deployment.rolled_back_by or not _has_label(deployment, name):
         return False
     return deployment.rolled_back_to is None or not _has_label(deployment.rolled_back_to, name)

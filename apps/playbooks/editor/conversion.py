@@ -82,7 +82,10 @@ def list_absorbable(steps: Sequence[Step], position: int) -> list[int]:
 
 def _can_absorb(step: HumanStep, other: Step) -> bool:
     """Return True if `other` is manual, runs under the same conditions, and has no safeguard that would be lost."""
-    if not isinstance(other, HumanStep) or other.restores or other.risk is Risk.DESTRUCTIVE:
+    if not isinstance(other, HumanStep):
+        return False
+    restores_database = other.restores
+    if restores_database or other.risk is Risk.DESTRUCTIVE:
         return False
     return shares_safeguards(step, other)
 
@@ -118,40 +121,43 @@ def convert(
             f"{replacement.risk} Accept the risk to convert the step.", code="confirmation_required", field="confirm"
         )
 
-    # The rewritten range also includes nearby steps that only lose some of their commands to the action.
-    covered_positions = [position + covered.offset for covered in replacement.covered_steps]
-    affected = [*replaced, *covered_positions]
-    positions = range(min(affected), max(affected) + 1)
-
+    rewritten = _get_rewritten_positions(position, replaced, replacement)
     document = to_standard_names(read_document(content))
     converted_steps = _build_steps(document["steps"][position - 1], replacement, name)
     action_index = _find_action(converted_steps)
-    earlier_steps = _keep_steps(document["steps"], range(positions.start, replaced.start), position, replacement)
-    later_steps = _keep_steps(document["steps"], range(replaced.stop, positions.stop), position, replacement)
+    earlier_steps = _keep_steps(document["steps"], range(rewritten.start, replaced.start), position, replacement)
+    later_steps = _keep_steps(document["steps"], range(replaced.stop, rewritten.stop), position, replacement)
     new_steps = [*earlier_steps, *converted_steps, *later_steps]
-    other_names = [other.name for number, other in enumerate(steps, 1) if number not in positions]
+    other_names = [other.name for number, other in enumerate(steps, 1) if number not in rewritten]
     _make_names_unique(new_steps, other_names)
 
-    # Only that range of the YAML text is rewritten, and its comments are kept.
-    lines = "\n".join([*step_order.get_comments(content, positions), *map(step_order.render_step, new_steps)])
+    preserved_comments = step_order.get_comments(content, rewritten)
+    new_yaml = "\n".join([*preserved_comments, *map(step_order.render_step, new_steps)])
     declared_inputs = document.get("inputs") or {}
     added_inputs = {name: fields for name, fields in replacement.inputs.items() if name not in declared_inputs}
 
     def change(text: str) -> str:
-        text = step_order.replace(text, positions, lines)
+        text = step_order.replace(text, rewritten, new_yaml)
         inputs = read_document(text).get("inputs") or {}
         return set_fields(text, {"inputs": inputs | added_inputs})
 
     apply_change(playbook, by=by, expected_digest=expected_digest, change=change)
     return Conversion(
-        action_position=positions.start + len(earlier_steps) + action_index,
+        action_position=rewritten.start + len(earlier_steps) + action_index,
         original_name=step.name,
-        original_lines=step_order.get_lines(content, positions),
-        original_instructions="\n\n".join(get_manual_step(steps, number).instructions for number in positions),
+        original_lines=step_order.get_lines(content, rewritten),
+        original_instructions="\n\n".join(get_manual_step(steps, number).instructions for number in rewritten),
         step_names=[str(fields["name"]) for fields in new_steps],
         added_inputs=list(added_inputs),
         note=replacement.note if replacement.commands else "",
     )
+
+
+def _get_rewritten_positions(position: int, replaced: range, replacement: Replacement) -> range:
+    """Extend the range of `replaced` steps to the neighbours of `position` that lose only some of their commands."""
+    shortened_positions = [position + neighbour.offset for neighbour in replacement.covered_steps]
+    affected = [*replaced, *shortened_positions]
+    return range(min(affected), max(affected) + 1)
 
 
 def undo(playbook: Playbook, conversion: Conversion, *, by: Person, expected_digest: str) -> int:
@@ -190,24 +196,21 @@ def _get_replaced_positions(steps: Sequence[Step], position: int, absorb: Collec
 
 
 def _build_steps(original: Mapping[str, object], replacement: Replacement, name: str) -> list[dict[str, object]]:
-    """Return the steps that replace the manual step `original`, with its settings distributed among them.
+    """Return the steps that replace the manual step `original`, with its settings distributed among them."""
 
-    All inherit its condition and failure handling, and manual ones also its risk and evidence settings. The first gets
-    what must happen beforehand, such as approvals, and the last what must happen afterwards. The automated action gets
-    the declared data loss, and `name` if that is given.
-    """
-
-    def pick(names: Sequence[str]) -> dict[str, object]:
+    def inherit(names: Sequence[str]) -> dict[str, object]:
         return {field_name: original[field_name] for field_name in names if field_name in original}
 
-    steps = [{**fields, **pick(SHARED_FIELDS)} for fields in replacement.steps]
+    steps = [{**fields, **inherit(SHARED_FIELDS)} for fields in replacement.steps]  # condition and failure handling
     for fields in steps:
         if "manual" in fields:
-            fields |= pick([field_name for field_name in MANUAL_STEP_FIELDS if field_name not in fields])
-    steps[0] |= pick(FIRST_STEP_FIELDS)
-    steps[-1] |= pick(LAST_STEP_FIELDS)
+            unset_names = [field_name for field_name in MANUAL_STEP_FIELDS if field_name not in fields]
+            fields |= inherit(unset_names)
+    steps[0] |= inherit(FIRST_STEP_FIELDS)  # what must happen beforehand, such as approvals
+    steps[-1] |= inherit(LAST_STEP_FIELDS)  # what must happen afterwards
+
     action_step = steps[_find_action(steps)]
-    action_step.update(pick(["data_loss"]))
+    action_step.update(inherit(["data_loss"]))
     if name:
         action_step["name"] = name
     return steps

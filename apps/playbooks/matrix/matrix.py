@@ -244,16 +244,14 @@ def _is_reportable_conflict(deciding: DecisionRule, milder: DecisionRule) -> boo
 
 
 def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
-    """Return True if two decision rules give the same incident different severities.
-
-    A milder rule inside a stricter one is allowed if it is an exception: one with fewer symptoms or a lower upper
-    percentage. Any other such rule could never decide the severity, so it is a conflict.
-    """
+    """Return True if two decision rules give the same incident different severities."""
     both_have_severity = rule.severity and other.severity
     if not both_have_severity or rule.severity == other.severity:
         return False
     stricter, milder = sorted((rule, other), key=lambda candidate: candidate.severity)  # P0 sorts first
     if is_subset(milder, stricter):
+        # A deliberate exception is fine, such as "P1, but P2 if at most 5% of users are affected".
+        # Any other milder rule would always lose to the stricter one.
         return not is_exception(milder, stricter)
     return rules_overlap(rule, other)
 
@@ -287,22 +285,22 @@ def is_subset(rule: DecisionRule, other: DecisionRule) -> bool:
 
 
 def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
-    """Return True if two decision rules can match the same incident and neither is strictly narrower than the other.
+    """Return True if two decision rules match exactly the same incidents, or partly overlap.
 
-    A rule is narrower if its symptoms (`wrong`) and its percentage ranges all lie within the other's. Rules do not
-    count as overlapping if only one of them depends on the time to fix, or only one lists symptoms.
+    Return False if one is strictly narrower, or if they use different criteria: only one of them depends on the time to
+    fix, or only one lists symptoms.
     """
     uses_fix_time = rule.fix_above_minutes is not None
     other_uses_fix_time = other.fix_above_minutes is not None
     if uses_fix_time != other_uses_fix_time:
         return False
 
-    own_symptoms = set(rule.wrong)
+    own_symptoms = set(rule.wrong)  # `wrong` lists what is wrong with the service
     other_symptoms = set(other.wrong)
     either_lists_symptoms = bool(own_symptoms or other_symptoms)
     if either_lists_symptoms and own_symptoms.isdisjoint(other_symptoms):
         return False
-    for own_range, other_range in _pair_ranges(rule, other):
+    for own_range, other_range in _pair_ranges(rule, other):  # affected users and error rate
         overlap_start = max(own_range.above, other_range.above)
         overlap_end = min(own_range.up_to, other_range.up_to)
         if overlap_start >= overlap_end:

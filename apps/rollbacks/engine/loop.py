@@ -117,26 +117,31 @@ def advance(rollback_id: UUID) -> bool:
         logger.info("Rollback %s was modified concurrently; retrying: %s", rollback_id, conflict)
         wake_in = CONFLICT_RETRY_SECONDS
     except Exception as error:
-        # A DataError would recur on every retry. After other database errors, recovery resumes from the stored state.
+        # A DataError would recur on every retry, so it is escalated below.
         if isinstance(error, DatabaseError) and not isinstance(error, DataError):
             log_database_error(logger, error, f"Advancing rollback {rollback_id}")
             connection.close()
+            return True  # the lease expires, and its next holder recovers from the stored state
+        try:
+            wake_in = _handle_unexpected_error(lease, error, wake_in)
+        except LeaseLostError:
             return True
-        if is_resource_exhaustion(error):
-            connection.close()  # a query may have been interrupted
-            logger.warning(
-                "Rollback %s will retry in %ss: out of system resources (%s).", rollback_id, ERROR_RETRY_SECONDS, error
-            )
-        else:
-            try:
-                wake_in = _escalate_error(lease, error)
-            except LeaseLostError:
-                return True
     release(lease, wake_in)
     failpoint("released")
     if wake_in is None and group_id:  # the run has stopped, so its group may be able to start the next stage
         coordinator.coordinate(group_id)
     return True
+
+
+def _handle_unexpected_error(lease: Lease, error: Exception, wake_in: float | None) -> float | None:
+    """Escalate the error to an operator, unless it is a temporary lack of resources. Return the new retry delay."""
+    if not is_resource_exhaustion(error):
+        return _escalate_error(lease, error)
+    connection.close()  # a query may have been interrupted
+    logger.warning(
+        "Rollback %s will retry in %ss: out of system resources (%s).", lease.rollback_id, ERROR_RETRY_SECONDS, error
+    )
+    return wake_in
 
 
 def _escalate_error(lease: Lease, error: Exception) -> float | None:
@@ -167,13 +172,7 @@ def _advance_once(leased_run: LeasedRun) -> None:
     now = leased_run.refresh()
     run = leased_run.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
-        if run.group_id:  # the runs of a coordinated rollback start stage by stage
-            if not admission.has_stage_started(run):
-                raise StopAdvancingError(wake_in=None)  # the coordinator wakes it
-        else:
-            is_admitted = admission.try_admit(leased_run)
-            if not is_admitted:
-                raise StopAdvancingError(wake_in=QUEUE_POLL_SECONDS)
+        _admit_or_wait(leased_run)
         if not run.pause_requested:
             step_start.begin_run(leased_run)
             return
@@ -181,6 +180,18 @@ def _advance_once(leased_run: LeasedRun) -> None:
     # The scheduler also handles a request to cancel or pause a queued run.
     decision = decide(leased_run.snapshot(), now)
     _execute_decision(decision, leased_run)
+
+
+def _admit_or_wait(leased_run: LeasedRun) -> None:
+    """Let a queued run start if it is its turn. Otherwise raise `StopAdvancingError`, so that it waits."""
+    run = leased_run.rollback
+    if run.group_id:  # the runs of a coordinated rollback start stage by stage
+        if not admission.has_stage_started(run):
+            raise StopAdvancingError(wake_in=None)  # the coordinator wakes it
+        return
+    is_admitted = admission.try_admit(leased_run)
+    if not is_admitted:
+        raise StopAdvancingError(wake_in=QUEUE_POLL_SECONDS)
 
 
 def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
@@ -229,13 +240,13 @@ def _stop_if_delayed(delay_seconds: float) -> None:
 
 
 def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> None:
-    """Send one part of a step or of its undo, handling drift, freezes, expiry and concurrent state changes."""
+    """Send one request (`part`) of the step at `position`. `kind` is "apply", or "compensate" to undo it."""
     try:
         if kind == "apply":
             attempts.observe_and_send(leased_run, position, part)
         else:
             attempts.send_attempt(leased_run, position, part, kind)
-    except attempts.DriftError as drift:
+    except attempts.DriftError as drift:  # the resource was changed outside this run
         # An optional step simply fails. A required one waits for an operator.
         decision = fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift)))
         _execute_decision(decision, leased_run)

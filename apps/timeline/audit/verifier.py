@@ -141,7 +141,7 @@ def verify_chain(organisation_id: UUID, anchors: Iterable[Anchor] = ()) -> Chain
             if fault := _find_anchor_mismatch(anchors_by_seq[row.seq], row, last_anchored_seq):
                 return fail_after(checked_count, fault)
             last_anchored_seq = row.seq
-        if not row.columns_match:  # the table's columns must equal their copies in the hashed body
+        if not row.columns_match:  # Postgres flagged columns that differ from the hashed body, so confirm which
             fault = _describe_column_mismatch(organisation_id, row.seq)
             if fault:
                 return fail_after(checked_count, fault)
@@ -192,6 +192,7 @@ def _find_link_fault(row: ChainEntry, previous_hash: bytes, expected_seq: int) -
 
 
 def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_anchored_seq: int) -> str:
+    """Describe the first of the entry's anchors (signed checkpoints) that has a different hash; empty if none does."""
     for anchor in anchors:
         if anchor.hash != bytes(row.hash or b"").hex():
             return (

@@ -40,12 +40,12 @@ class RollingUpdate:
     def run(self) -> None:
         """Update the outdated machines one at a time, waiting for each restarted machine to become healthy.
 
-        The order is: stopped (so that they can take traffic), unhealthy, healthy, unreachable. The last machine is not
-        awaited here, because the step's verification does that.
+        The last machine is not awaited here, because the step's verification does that.
         """
         if not self.app.machines:
             raise ProviderError("The app has no machines that fly deploy manages.")
         outdated = [machine for machine in self.app.machines if self._needs_update(machine)]
+        # Order: stopped (so that they can take traffic), unhealthy, healthy, unreachable. False sorts before True.
         self.pending = sorted(
             outdated, key=lambda machine: (not machine.is_reachable, machine.should_run, machine.is_healthy, machine.id)
         )
