@@ -53,8 +53,9 @@ def _remind_organisation(organisation: Organisation) -> int:
     latest_day = today + REMINDER_LEAD_TIME
     queued_count = 0
     for upcoming in list_upcoming(organisation):
-        is_waiting = upcoming.drill is None or upcoming.drill.state == DrillState.PLANNED
-        if is_waiting and earliest_day <= upcoming.day <= latest_day:
+        # An upcoming drill has no `drill` row if it is due but no one has planned it yet.
+        is_unstarted = upcoming.drill is None or upcoming.drill.state == DrillState.PLANNED
+        if is_unstarted and earliest_day <= upcoming.day <= latest_day:
             queued_count += _queue_reminder(organisation, upcoming, today)
     return queued_count
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TypedDict
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -113,6 +114,7 @@ class MergePreview:
             yield "Personal data or compliance is marked as at risk."
 
     def _describe_additions(self) -> Iterator[str]:
+        """Describe what the merge adds to the surviving incident. Each mark is an affected component or client."""
         additions = {
             "Environments": [str(row.environment) for row in self.environments],
             "Components": [mark.component.name for mark in self.marks if mark.component],
@@ -139,16 +141,30 @@ def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> 
     for row in added_rows:
         scope.require_can_affect(survivor, row.environment, by=by)
 
-    survivor_keys = {(impact.component_id, impact.client_id) for impact in survivor.affected.all()}
-    added_components_and_clients = [
-        impact for impact in duplicate.affected.all() if (impact.component_id, impact.client_id) not in survivor_keys
-    ]
-
+    added_components_and_clients = _list_missing_impacts(duplicate, survivor)
     changes = _combine_details(duplicate, survivor)
     affects_approval_rules = any(name in RULE_FIELDS for name in changes)
     if affects_approval_rules:
         may_reassess(by, survivor).raise_if_denied()
     return MergePreview(duplicate, survivor, changes, environments=added_rows, marks=added_components_and_clients)
+
+
+def _list_missing_impacts(duplicate: Incident, survivor: Incident) -> list[IncidentImpact]:
+    """Return the duplicate's affected components and clients that the survivor does not have."""
+    survivor_keys = {(impact.component_id, impact.client_id) for impact in survivor.affected.all()}
+    return [
+        impact for impact in duplicate.affected.all() if (impact.component_id, impact.client_id) not in survivor_keys
+    ]
+
+
+def _lock_for_merge(duplicate: Incident, survivor: Incident) -> dict[UUID, Incident]:
+    """Lock and reload both incidents, and return them by ID."""
+    locked = {}
+    for pk in sorted({duplicate.pk, survivor.pk}):  # a fixed order keeps two opposite merges from deadlocking
+        # The duplicate gets a full FOR UPDATE lock, which also blocks new rows that refer to it, such as a rollback.
+        allows_new_references = pk != duplicate.pk
+        locked[pk] = Incident.objects.select_for_update(no_key=allows_new_references).get(pk=pk)
+    return locked
 
 
 @transaction.atomic
@@ -157,12 +173,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
 
     Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`.
     """
-    # Locking in order of IDs keeps two opposite merges from deadlocking. The duplicate is locked FOR UPDATE, which also
-    # blocks new rows that refer to it, such as a rollback.
-    locked = {}
-    for pk in sorted({duplicate.pk, survivor.pk}):
-        is_duplicate = pk == duplicate.pk
-        locked[pk] = Incident.objects.select_for_update(no_key=not is_duplicate).get(pk=pk)
+    locked = _lock_for_merge(duplicate, survivor)
     duplicate = locked[duplicate.pk]
     survivor = locked[survivor.pk]
 
@@ -180,7 +191,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
             approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}"
         )
 
-    # Find earlier duplicates whose suspected release was ruled out. This relies on the fields overwritten below.
+    # The event below lists earlier duplicates whose suspected release was ruled out. Find them before they are moved.
     withdrawn_duplicates = release_evidence.list_withdrawn_duplicates(duplicate)
     now = database_now()
     # Repoint the duplicate's own duplicates, so that merges never form a chain.
@@ -195,7 +206,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         survivor=survivor.reference,
         withdrawn_duplicates=withdrawn_duplicates,
     )
-    return scope.lock(survivor)
+    return scope.lock(survivor)  # reloads it with the merged values
 
 
 def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None:
@@ -233,7 +244,7 @@ def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None
 
 
 def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges:
-    """Return the fields in which the duplicate has the more serious value."""
+    """Return the values that the surviving incident takes from its duplicate, because they are more serious."""
     changes: IncidentChanges = {}
     if duplicate.severity < survivor.severity:  # P0 is most severe
         changes["severity"] = duplicate.severity
@@ -248,6 +259,7 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
         changes["externally_visible"] = True
     if duplicate.privacy_at_risk and not survivor.privacy_at_risk:
         changes["privacy_at_risk"] = True
+    # The suspect is the deployment blamed for the incident, so it carries over only within one environment.
     is_same_environment = duplicate.environment_id == survivor.environment_id
     if is_same_environment and duplicate.suspect and not survivor.suspect:
         changes["suspect"] = duplicate.suspect
@@ -297,6 +309,7 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
     duplicate = preview.duplicate
     survivor = scope.lock(preview.survivor)  # reloaded, with its new severity
     added_ids = {row.environment_id for row in preview.environments}
+    # Each row is one affected environment. The survivor now has a row for every one of the duplicate's.
     survivor_rows = {row.environment_id: row for row in scope.list_affected(survivor)}
     for duplicate_row in scope.list_affected(duplicate):
         survivor_row = survivor_rows[duplicate_row.environment_id]
@@ -323,7 +336,8 @@ def _combine_recovery_times(first: datetime | None, second: datetime | None) -> 
 def _merge_components_and_clients(duplicate: Incident, survivor: Incident) -> None:
     """Copy the duplicate's affected components and clients to the surviving incident.
 
-    If the survivor already has an explicit impact for one, the worse impact wins. A blank impact follows the severity.
+    If both incidents have one, the worse impact wins. A blank impact is derived from the incident's severity, and is
+    left blank on the survivor.
     """
     for affected in duplicate.affected.all():
         existing, _ = IncidentImpact.objects.get_or_create(

@@ -24,14 +24,14 @@ class Dependent:
 
 
 def list_dependents(service: Service, viewer: Principal) -> list[Dependent]:
-    """Return the active dependents that the viewer can see, direct ones first. At most two queries."""
+    """Return the visible, active services that depend on `service`, direct ones first. At most two queries."""
     dependency_by_dependent = dict(_walk_dependents(service))
     visible_services = Service.objects.visible_to(viewer).in_bulk(dependency_by_dependent)
     dependents = []
     for dependent_id, dependency_id in dependency_by_dependent.items():
         if dependent_id in visible_services:
             is_direct = dependency_id == service.pk
-            via = visible_services.get(dependency_id)
+            via = visible_services.get(dependency_id)  # the intermediate service, if there is a visible one
             dependents.append(Dependent(visible_services[dependent_id], is_direct, via))
     return sorted(dependents, key=lambda dependent: (not dependent.is_direct, dependent.service.name.casefold()))
 

@@ -30,6 +30,7 @@ def apply_update_correction(event: Event) -> int:
         if not old_text or old_text not in notification.text:
             continue
         is_unsent = notification.state == "waiting"
+        # Once sent, only a chat message can still be edited.
         is_editable = is_unsent or get_chat_provider(notification.required_connection)
         if not is_editable:
             continue
@@ -50,8 +51,9 @@ def apply_update_correction(event: Event) -> int:
 def notify_pagers_of_change(event: Event) -> int:
     """Tell the paging services that received an incident's alerts that its title or severity changed.
 
-    Return the number queued. Alerts have a `reason` that starts with "alarm:", and go to chats and paging services.
+    Return the number of notifications queued.
     """
+    # An alert's deduplication key (`reason`) starts with "alarm:". Alerts go to both chats and paging services.
     delivered_alerts = Notification.objects.filter(
         incident=event.incident_id, reason__startswith="alarm:", state="delivered", connection__isnull=False
     )

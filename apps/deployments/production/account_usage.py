@@ -59,7 +59,7 @@ class AccountUse:
 
 
 def list_account_uses(organisation_id: UUID) -> list[AccountUse]:
-    """Return the account uses of all the organisation's environments, plus production's past uses. Four queries.
+    """Return which provider accounts each environment uses, and which production used in the past. Four queries.
 
     Hundreds of environments share a few connections, so each is loaded once and its accounts are resolved once.
     """
@@ -124,7 +124,7 @@ def match_production_uses(
 
 
 def find_production_use(production_uses: Sequence[AccountUse], connection: Connection) -> AccountUse | None:
-    """Return the production use with which the connection shares a provider account or a credential, or None."""
+    """Return how production uses a provider account or credential that this connection shares, or None."""
     accounts = get_target_accounts(connection)
     for use in production_uses:
         if use.acts_on(accounts):

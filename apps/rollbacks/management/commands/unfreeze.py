@@ -51,7 +51,8 @@ class Command(BaseCommand):
                 "--all requires --approver EMAIL, because an approval in the browser covers only one "
                 "organisation. Nothing was changed."
             )
-        freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), options["stops"])
+        frozen_activity = options["stops"]  # such as "rollbacks"
+        freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), frozen_activity)
         if not freezes:
             raise CommandError("No matching freeze found. Nothing was changed.")
         for freeze in freezes:
@@ -59,6 +60,7 @@ class Command(BaseCommand):
                 self._lift_or_request(freeze, person, approver, options["reason"])
 
     def _lift_or_request(self, freeze: Freeze, person: Person, approver: Person | None, reason: str) -> None:
+        """Request approval to lift the freeze, unless a request is open. With an `approver`, lift it immediately."""
         effects = describe_lift_effects(freeze)
         with transaction.atomic():
             approval_request = _get_open_lift_request(freeze)
@@ -67,7 +69,7 @@ class Command(BaseCommand):
             if approver:
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
 
-        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
+        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"  # `stops` is what is frozen, such as "rollbacks"
         if approver:
             self.stdout.write(f"{freeze_label.capitalize()} are no longer frozen.")
         else:
@@ -79,6 +81,7 @@ class Command(BaseCommand):
 
 
 def _list_active_freezes(person: Person, target: FreezeScope, stops: str) -> list[Freeze]:
+    """Return the active freezes with exactly this scope. `stops` is what they freeze, such as "rollbacks"."""
     freezes = Freeze.objects.visible_to(person).active().filter(stops=stops, scope=target.scope)
     if target.scope == "service":
         freezes = freezes.filter(service=target.service)
