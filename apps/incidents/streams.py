@@ -152,7 +152,7 @@ def poll(
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
-    audience = INTERNAL + visibility.key
+    audience = INTERNAL + visibility.key  # viewers with the same audience share one rendering
     return stream.build_fragment_response(topic_name, subject.pk, audience)
 
 

@@ -224,8 +224,8 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     incident = approval_request.incident
     requests = list_decided_together(approval_request)
     chats = _list_request_chats(requests)
-    approvers = approval_messages.assign_approvers(requests)
-    channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
+    requests_by_approver = approval_messages.assign_approvers(requests)
+    channels = RecipientChannels(requests_by_approver, incident or approval_request, approval_request.organisation_id)
     can_reach_approver = any(channels.list_labels(person) for person in channels.people)
     if not chats and not can_reach_approver:
         return 0
@@ -247,7 +247,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         subject=message.subject,
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
-        requests_by_person=approvers,
+        requests_by_person=requests_by_approver,
         reason=reason,
         **related,
     )
@@ -263,15 +263,15 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
 
     For each request, these are the on-call approvers or, if there are none, all eligible approvers.
     """
-    first = requests[0]
+    first = requests[0]  # several requests form a joint approval, for which the first one stands
     contacts = schedule.get_role_contacts(
         first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
     )
     on_call_ids = {person.pk for group in contacts.values() for person in group.people}
-    # For a single request, `people` already is its list of approvers.
-    approver_sets = map(get_pending_approvers, requests) if first.joint_id else [people]
+    # Get each request's approvers. Without a joint approval there is one request, and `people` are its approvers.
+    approvers_per_request = map(get_pending_approvers, requests) if first.joint_id else [people]
     recipient_ids: set[UUID] = set()
-    for approvers in approver_sets:
+    for approvers in approvers_per_request:
         eligible_ids = {person.pk for person in approvers}
         on_call_approver_ids = on_call_ids & eligible_ids
         recipient_ids.update(on_call_approver_ids or eligible_ids)
@@ -282,9 +282,9 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
 def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
     """Remind pending approvers in chat and individually, and return the number of notifications queued.
 
-    Requests that are approved together (a joint approval) each record a reminder event. Events close in time form one
-    round, in which each person is reminded once. A later event of the round may add recipients, unless `is_replay`
-    says that the recovery sweep is only repeating it.
+    Each request of a joint approval records its own reminder event. Events close in time share a deduplication key, so
+    each person is reminded once, but a later event may still add recipients. A replay (`is_replay`) is the recovery
+    sweep repeating an event, and adds none.
     """
     if approval_request.state != ApprovalState.OPEN:
         return 0
@@ -333,8 +333,8 @@ def _select_reminded(
 ) -> ReminderRecipients:
     """Return whom to remind, and a description of the roles whose votes are missing.
 
-    `requests` are approved together with `approval_request`. If a user sent the reminder for all its missing votes
-    (open slots), it goes to the approvers of all those requests.
+    A reminder goes to the approvers of the missing votes (slots) that it names. If a user sent it for all missing votes
+    of a request in a joint approval, it goes to the approvers of all of that approval's `requests`.
     """
     reminder = events.ReminderDetails.parse(event.details)
     slots = list(approval_request.slots.filter(position__in=reminder.slot_positions))

@@ -71,8 +71,12 @@ def preprocess_document(lines: Sequence[str]) -> PreprocessedDocument:
 
 
 def _lengthen_outer_fences(lines: list[str]) -> None:
-    """Lengthen the fences of a Markdown sample, in place, so that a code block inside it does not end it."""
-    depth = 0
+    """Lengthen the fences around a Markdown sample that contains code blocks, in place.
+
+    For example, a ```markdown block that contains a ```sh block gets four backticks. Otherwise the inner block's
+    closing fence would end the outer block.
+    """
+    depth = 0  # the number of open blocks; the variables below describe the outermost one
     outer_index = 0
     outer_marker = ""
     is_markdown_sample = False
@@ -82,7 +86,7 @@ def _lengthen_outer_fences(lines: list[str]) -> None:
         if fence is None:
             continue
         _prefix, marker, language = fence.groups()
-        if depth == 0:
+        if depth == 0:  # an outer block opens
             depth = 1
             outer_index = index
             outer_marker = marker
@@ -94,7 +98,7 @@ def _lengthen_outer_fences(lines: list[str]) -> None:
 
         if not language:  # a closing fence
             depth -= 1
-        elif is_markdown_sample:
+        elif is_markdown_sample:  # an inner block opens
             depth += 1
             has_inner_fence = True
         if depth == 0 and has_inner_fence:
@@ -115,9 +119,7 @@ def _transform_non_code_lines(document: PreprocessedDocument, transform: Callabl
     open_marker = ""  # the backticks or tildes of the open code fence
     for index, line in enumerate(document.lines):
         if open_marker:
-            content = line.strip(" \t>")
-            has_only_fence_characters = not content.strip(open_marker)
-            if has_only_fence_characters and content.startswith(open_marker):
+            if _is_closing_fence(line, open_marker):
                 open_marker = ""
             continue
 
@@ -128,6 +130,13 @@ def _transform_non_code_lines(document: PreprocessedDocument, transform: Callabl
             document.skip_reasons.setdefault(line_number, transformed.skip_reason)
         if opening := FENCE_RE.fullmatch(transformed.text):
             _prefix, open_marker, _language = opening.groups()
+
+
+def _is_closing_fence(line: str, open_marker: str) -> bool:
+    """Return True if the line has only the opening fence's backticks or tildes, and at least as many."""
+    content = line.strip(" \t>")  # the fence may be indented or in a block quote
+    has_only_fence_characters = not content.strip(open_marker)
+    return has_only_fence_characters and content.startswith(open_marker)
 
 
 class _CommentStripper:
@@ -191,20 +200,26 @@ class _HtmlConverter:
         name = tag["name"].lower()
         markup = tag.group()
         if DETAILS_TAG_RE.match(markup) and not DETAILS_LINE_RE.match(tag.string):
-            return markup  # in the middle of a sentence, `<summary>` or `<details>` is a blank to fill in
+            return markup  # in the middle of a sentence, `<summary>` or `<details>` is a placeholder rather than HTML
         if name in ("b", "strong"):
             return "**"
         if name in ("code", "kbd"):
             return "`"
-
         if markup.startswith("</"):
-            if name in ("ol", "ul") and self.open_lists:
-                self.open_lists.pop()
-            elif name == "details" and self.summary_lines:
-                summary_line = self.summary_lines.pop()
-                self.details_ends[summary_line] = line_number
+            self._close_element(line_number, name)
             return ""
+        return self._open_element(line_number, name)
 
+    def _close_element(self, line_number: int, name: str) -> None:
+        """End the innermost list, or record where the section of the innermost `<summary>` ends."""
+        if name in ("ol", "ul") and self.open_lists:
+            self.open_lists.pop()
+        elif name == "details" and self.summary_lines:
+            summary_line = self.summary_lines.pop()
+            self.details_ends[summary_line] = line_number
+
+    def _open_element(self, line_number: int, name: str) -> str:
+        """Track an opening tag, and return the Markdown list marker or heading prefix that replaces it, if any."""
         if name in ("ol", "ul"):
             self.open_lists.append(name)
         elif name == "li":
@@ -236,8 +251,9 @@ def _extract_front_matter(document: PreprocessedDocument) -> None:
     try:
         root = reader.parse_yaml(padding + "\n".join(yaml_lines)).value
     except InvalidPlaybookError:
-        looks_like_front_matter = all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines)
-        root = {} if looks_like_front_matter else None
+        if not all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines):
+            return
+        root = {}  # invalid YAML that still looks like front matter, so skip its lines
     if not isinstance(root, dict):  # ordinary text between two horizontal rules
         return
 

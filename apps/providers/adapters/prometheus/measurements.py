@@ -51,7 +51,7 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
         same_time_as=observations,
     )
     if p95.value is None:
-        return _no_data_result(check, parameters, p95, default_reason="")
+        return _no_data_result(check, parameters, p95, default_reason="")  # the reading has its own reason
     milliseconds = p95.value * expressions.get_milliseconds_factor(access)
     return _build_result(check, parameters, milliseconds, p95, samples=round(observations.value))
 
@@ -61,7 +61,7 @@ def measure_expression(check: Check, access: ConnectionConfig, parameters: Mappi
     expression = parameters["query"].replace(expressions.WINDOW_PLACEHOLDER, expressions.format_window(parameters))
     reading = query_value(access, expression, "The expression")
     if reading.value is None:
-        return _no_data_result(check, parameters, reading, default_reason="")
+        return _no_data_result(check, parameters, reading, default_reason="")  # the reading has its own reason
     return _build_result(check, parameters, reading.value, reading, samples=None)
 
 

@@ -57,7 +57,7 @@ TransactionBody = Callable[[Connection, Watchdog, TransactionState], None]
 
 
 def run_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Execute the call's statements, check the safeguards and commit. Raises NotSentError."""
+    """Execute the call's statements, check the safeguards and commit."""
 
     def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
         if copy_name := call.parameters.get("copy"):
@@ -68,7 +68,7 @@ def run_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
 
 
 def run_in_transaction(access: ConnectionConfig, attempt: AttemptContext, body: TransactionBody) -> Outcome:
-    """Run `body` in a transaction and commit. Raises NotSentError.
+    """Run `body` in a transaction, commit, and return the outcome.
 
     An advisory lock ensures that only one attempt of the step has a transaction open.
     """
@@ -93,7 +93,7 @@ def run_in_transaction(access: ConnectionConfig, attempt: AttemptContext, body: 
 
 
 def copy_tables(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    """Copy the call's tables, unless an earlier attempt of the step already did. Raises NotSentError."""
+    """Copy the call's tables, unless an earlier attempt of the step already did."""
     name = call.parameters["copy"]
     tables = call.parameters["tables"]
 
@@ -158,12 +158,12 @@ def _require_safety_copy(connection: Connection, name: str, run: str) -> None:
     copy = safety_copy.find_copy(connection, name)
     if copy is None or not copy.tables:
         reason = "does not exist"
-    elif copy.is_recent and copy.belongs_to_run(run):
-        return
-    else:
+    elif not copy.is_recent or not copy.belongs_to_run(run):
         problem = "belongs to another run" if copy.is_recent else "is too old"
         created_text = copy.created_text or "creation time unknown"
         reason = f"{problem} ({created_text})"
+    else:
+        return
     text = f"The script was not run because safety copy “{name}” {reason}. Nothing was changed. Create the copy first."
     raise TransactionAbortedError(rejected_outcome(text))
 
