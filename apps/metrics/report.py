@@ -41,7 +41,7 @@ class MetricResult:
 
     @property
     def state(self) -> str:
-        """MET if the p90 meets the target, NEAR if only the median does, else MISSED. A ratio is never NEAR."""
+        """MISSED if `value` (the median or ratio) misses the target, NEAR if only the p90 does, otherwise MET."""
         if self.value is None:
             return NO_DATA
         if not self.metric.meets_target(self.value, self.target.value):

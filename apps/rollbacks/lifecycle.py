@@ -77,8 +77,8 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
 def _start_self_approved(rollback: Rollback, ballot: Ballot, *, by: Person) -> None:
     """Start a run that needs no other approver, and record each accepted loss and risk in the audit log."""
     approval_request = rollback.approval_request
-    has_started = self_approval.start(approval_request, ballot, by=by)
-    if has_started:
+    is_first_start = self_approval.start(approval_request, ballot, by=by)  # False for a repeated submission
+    if is_first_start:
         for loss in approval_request.losses:
             record_run_event(events.LOSS_ACCEPTED, rollback, by=by, loss=loss)
         for risk in approval_request.risks:
@@ -103,7 +103,7 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Queue the run whose approval request was just granted. The database revalidates the votes."""
     rollback = lock(Rollback.objects.get(approval_request=approval_request))
     _require_fresh_plan(rollback)
-    if not approval_request.break_glass_id:
+    if not approval_request.break_glass_id:  # an emergency override bypasses the approval policy
         require_current_policy(rollback)
     rollback.approved_at = database_now()
     rollback.wake_at = rollback.approved_at
@@ -245,7 +245,7 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
         # The run is queued behind others in its environment and has changed nothing, so cancel it immediately.
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
         if not environment_queue.find_blocking_run(rollback):
-            # None of those runs blocks it, so it was about to start and the incident's recovery had already begun.
+            # The runs ahead are only monitoring, so this run had already put the incident into recovery. End that.
             recovery.end_after_run(rollback, reason=full_reason, by=by)
     else:  # a worker may be acting on the run, so it completes the cancellation
         rollback.cancel_requested = True

@@ -54,9 +54,11 @@ class LineReport:
                 self.entries[line] = entry
                 continue
 
-            is_first_decision = outcome is LineOutcome.DECISION and existing.became is not LineOutcome.DECISION
+            needs_review = outcome is LineOutcome.DECISION
+            already_needs_review = existing.became is LineOutcome.DECISION
+            # One document can be imported as several draft playbooks.
             is_used_by_other_draft = self.draft and existing.draft and existing.draft != self.draft
-            if is_first_decision:
+            if needs_review and not already_needs_review:
                 self.entries[line] = entry
             elif is_used_by_other_draft:
                 # Step numbers differ between drafts, so “Step 3” becomes “Shared step”, attributed to no single draft.

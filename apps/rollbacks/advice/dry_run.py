@@ -169,8 +169,8 @@ def simulate(
     """Dry-run a playbook revision for an incident, using the providers' current state. Nothing is proposed or changed.
 
     `target` identifies the release to switch to. It defaults to that of the incident's real rollback, if it had one.
-    Without `inputs`, sample values are used. `runs_custom_reads` allows user-defined provider reads; set it only for a
-    POST request, since a mere link can cause a GET.
+    Without `inputs`, sample values are used. `runs_custom_reads` allows user-defined provider reads; set it only when
+    handling a POST request, so that following a link cannot run them.
 
     Call this outside a transaction. Raises `ForbiddenError` or `NotFoundError`.
     """
@@ -183,26 +183,27 @@ def simulate(
     incident = scope.focus_on(incident, environment)  # a copy with `environment` as its primary environment
     definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))
-    previous = actual_run.previous if actual_run else _get_live_deployment(incident)
+    live_deployment = actual_run.previous if actual_run else _get_live_deployment(incident)
     if inputs is None:
         inputs = _build_sample_inputs(definition, incident)
     input_values, issues = _resolve_inputs(definition, inputs)
-    deployment: Deployment | None = None
+
+    target_deployment: Deployment | None = None
     try:
         if actual_run and not target:
-            deployment = actual_run.target
+            target_deployment = actual_run.target
         else:
-            deployment = _get_target(definition, incident, previous, target)
+            target_deployment = _get_target(definition, incident, live_deployment, target)
     except InvalidInputError as error:
         issues.insert(0, Issue(IssueLevel.BLOCKER, "no_target", error.message))
 
-    # Without a target, only a partial plan is built, and it never reads the placeholder.
-    target_or_placeholder = deployment or Deployment(environment=environment)
+    # `ProposalInput` requires a target. If there is none, pass an unsaved placeholder, which planning never reads.
+    target_or_placeholder = target_deployment or Deployment(environment=environment)
     proposal_input = ProposalInput(
         incident=incident,
         environment=environment,
         target=target_or_placeholder,
-        previous=previous,
+        previous=live_deployment,
         revision=revision,
         definition=definition,
         inputs=input_values,
@@ -211,7 +212,7 @@ def simulate(
         is_dry_run=True,
         runs_custom_reads=runs_custom_reads,
     )
-    simulation = DryRun(incident, previous, deployment, actual_run=actual_run, issues=issues)
+    simulation = DryRun(incident, live_deployment, target_deployment, actual_run=actual_run, issues=issues)
     simulation = _plan(simulation, proposal_input)
     all_issues = [*simulation.issues, *dry_run_issues.iter_environment_issues(definition, environment)]
     return replace(simulation, issues=dry_run_issues.sort_issues(all_issues))
@@ -342,15 +343,19 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
     """
     if definition.keeps_release and previous:  # the playbook does not change the live release
         return previous
-    is_open = incident.resolved_at is None
-    if identifier or is_open or previous is None:
-        kind = str(definition.kind)
-        deployment = candidates.resolve_target(incident.environment, identifier, incident.started_at, kind=kind)
-        if deployment == previous:
-            raise InvalidInputError(f"{deployment.version} is already live. Select another target.")
-        return deployment
+    is_past_incident = incident.resolved_at is not None
+    if is_past_incident and previous is not None and not identifier:
+        return _get_past_target(incident, previous)
 
-    # For a past incident, default to the last eligible release before the one that was live at the time.
+    kind = str(definition.kind)
+    deployment = candidates.resolve_target(incident.environment, identifier, incident.started_at, kind=kind)
+    if deployment == previous:
+        raise InvalidInputError(f"{deployment.version} is already live. Select another target.")
+    return deployment
+
+
+def _get_past_target(incident: Incident, previous: Deployment) -> Deployment:
+    """Return the last eligible release before `previous`, which was live during the incident."""
     eligible = filter_eligible(incident.environment.deployments.filter(deployed_at__lt=previous.deployed_at))
     if previous.release_id:
         eligible = eligible.exclude(release=previous.release_id)

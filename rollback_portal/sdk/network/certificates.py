@@ -35,6 +35,20 @@ def create_ssl_context(ca_pem: str = "") -> ssl.SSLContext:
     return context
 
 
+def _build_pem(base64_body: str) -> str:
+    """Return a well-formed PEM certificate from its base64 body. Raises InvalidCertificateError."""
+    without_whitespace = "".join(base64_body.split())
+    try:
+        der_bytes = base64.b64decode(without_whitespace, validate=True)
+        pem = ssl.DER_cert_to_PEM_cert(der_bytes)
+        ssl.create_default_context(cadata=pem)  # validates the certificate
+    except (binascii.Error, ssl.SSLError):
+        raise InvalidCertificateError(
+            "The certificate is invalid or incomplete. Paste it again, including the BEGIN and END lines."
+        ) from None
+    return pem
+
+
 def extract_ca_pem(text: str) -> str:
     """Return the certificates in `text` as PEM. Raises InvalidCertificateError.
 
@@ -51,24 +65,12 @@ def extract_ca_pem(text: str) -> str:
     if PEM_HEADER not in text:
         text = _decode_base64_certificate(text)
     bodies = re.findall(f"{PEM_HEADER}(.*?){PEM_FOOTER}", text, re.DOTALL)
-    pem_certificates = []
-    for body in bodies:
-        base64_text = "".join(body.split())
-        try:
-            der_bytes = base64.b64decode(base64_text, validate=True)
-            pem = ssl.DER_cert_to_PEM_cert(der_bytes)
-            ssl.create_default_context(cadata=pem)  # validates the certificate
-        except (binascii.Error, ssl.SSLError):
-            raise InvalidCertificateError(
-                "The certificate is invalid or incomplete. Paste it again, including the BEGIN and END lines."
-            ) from None
-        pem_certificates.append(pem)
-    if not pem_certificates:
+    if not bodies:
         raise InvalidCertificateError(
             "No certificate found. Paste the cluster's ca.crt (starting with BEGIN CERTIFICATE) or the "
             "certificate-authority-data value from a kubeconfig file."
         )
-    return "".join(pem_certificates)
+    return "".join(_build_pem(body) for body in bodies)
 
 
 def _decode_base64_certificate(text: str) -> str:

@@ -66,8 +66,8 @@ def validate_parameters(parameters: Mapping[str, object]) -> Sequence[str]:
     if status := parameters.get("status"):
         errors.append(issue_states.get_status_error(status))
         is_new_issue = "title" in parameters  # only issue creation takes both a status and a title
-        is_valid_new_issue = is_new_issue and not any(errors)
-        if is_valid_new_issue and issue_states.parse_status(status).is_closed:
+        is_valid_so_far = not any(errors)  # `parse_status` raises for an invalid status
+        if is_new_issue and is_valid_so_far and issue_states.parse_status(status).is_closed:
             errors.append("New GitHub issues are always open. Omit “status” and close the issue with “set_status”.")
     if "url" in parameters and not trackers.is_http_url(parameters["url"]):
         errors.append("“url” must be an HTTP or HTTPS URL.")
@@ -211,6 +211,7 @@ def _add_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContex
 def _post_comment(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, text: str, *, noun: str, verbatim: bool = False
 ) -> Outcome:
+    """Comment on the issue. `noun` names the comment in result messages, and `verbatim` skips escaping `text`."""
     issue_number = parse_issue_number(access, call.parameters["issue"])
     body = {"body": _append_marker(text, attempt, verbatim=verbatim)}
     response = API.mutate(
