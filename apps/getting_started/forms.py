@@ -119,28 +119,37 @@ class ConnectResourceForm(forms.Form):
         selected = next((provider for provider in providers if provider.slug == selected_slug), None)
         self._configure_provider_field(providers)
 
-        # A provider that needs more than a token has its own subform. Only the selected one is bound.
-        account_forms = {}
-        for provider in providers:
-            if provider.discovery_settings:
-                account_data = data if provider is selected else None
-                account_forms[provider.slug] = AccountForm(provider, organisation_id, account_data)
+        account_forms = self._build_account_forms(providers, selected, data)
         self.account_form = account_forms.get(selected.slug) if selected else None
         self.provider_options = [
             (ProviderTile(provider), _render_provider_help(provider), account_forms.get(provider.slug))
             for provider in providers
         ]
         self.setup_guides = {provider.slug: guide for provider in providers if (guide := get_setup_guide(provider))}
-
-        if role == "chat":
-            self.fields["token"].label = "Access token or Teams workflow URL"
-        # Some providers require no credential: for example, the portal needs no token inside its own cluster.
-        needs_token = selected is None or any(credential.required for credential in selected.credentials)
-        self.fields["token"].required = needs_token and self.account_form is None
+        self._configure_token_field(selected)
 
         self.runners = runners
         self.needs_runner = selected is not None and selected.requires_runner
         self._add_runner_fields(runners)
+
+    def _build_account_forms(
+        self, providers: Sequence[Provider], selected: Provider | None, data: Mapping[str, object] | None
+    ) -> dict[str, AccountForm]:
+        """Return a subform, by slug, for each provider that needs more than a token. Only the selected one is bound."""
+        account_forms = {}
+        for provider in providers:
+            if provider.discovery_settings:
+                account_data = data if provider is selected else None
+                account_forms[provider.slug] = AccountForm(provider, self.organisation_id, account_data)
+        return account_forms
+
+    def _configure_token_field(self, selected: Provider | None) -> None:
+        """Require the token unless the selected provider needs none, or takes its credentials in its own subform."""
+        if self.role == "chat":
+            self.fields["token"].label = "Access token or Teams workflow URL"
+        # For example, the portal needs no token inside its own cluster.
+        needs_token = selected is None or any(credential.required for credential in selected.credentials)
+        self.fields["token"].required = needs_token and self.account_form is None
 
     def _configure_provider_field(self, providers: Sequence[Provider]) -> None:
         provider_field = cast(forms.ChoiceField, self.fields["provider"])
@@ -155,9 +164,9 @@ class ConnectResourceForm(forms.Form):
 
         They are separate so that the runner preselected for a server never routes another provider's token.
         """
-        # `required=True` selects the prompt and preselects a sole runner. A submitted form really requires the field
-        # only if its provider needs a runner.
+        # Built as required so that it is displayed as such: it prompts for a choice, or preselects the only runner.
         self.fields["runner"] = build_runner_field(runners, required=True, help_text="The runner on your server.")
+        # Once the form is submitted, the selected provider determines whether it really is required.
         self.fields["runner"].required = self.needs_runner or not self.is_bound
         self.fields["network_runner"] = build_runner_field(
             runners,

@@ -75,15 +75,7 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
         time_cell = _append_meridiem(time_cell, row.get_cell("am/pm"))
     else:
         date_cell = _append_meridiem(date_cell, row.get_cell("am/pm"))
-    value, time_warning = _join_date_and_time(date_cell, time_cell, date_order)
-
-    if value.year < MIN_YEAR:
-        raise ParseError(f"“{excerpt(date_cell.text)}” is too far in the past.")
-    if value.year > now.year + 1:  # a rough check before the exact one below, whose zone conversion could overflow
-        raise ParseError(f"“{excerpt(date_cell.text)}” is in the future.")
-    if _ends_on_next_day(value, date_cell, time_cell, row.get_cell("start_time")):
-        value += timedelta(days=1)
-        time_warning = f"“{time_cell.heading}” is earlier than the start time. Using the following day."
+    value, time_warning = _read_local_time(row, date_cell, time_cell, date_order, now)
 
     zone = value.tzinfo or _find_zone(row.get_cell("time_zone"), (time_cell, date_cell), value.year)
     zone_warnings = []
@@ -96,6 +88,19 @@ def read_timestamp(row: Row, name: str, *, date_order: str, default_zone: tzinfo
 
     warnings = tuple(warning for warning in (time_warning, *zone_warnings, dst_warning) if warning)
     return Timestamp(instant.astimezone(zone), warnings)
+
+
+def _read_local_time(row: Row, date_cell: Cell, time_cell: Cell, date_order: str, now: datetime) -> JoinedTime:
+    """Combine the date and time, moving an end time after midnight to the next day. Reject an implausible year."""
+    value, warning = _join_date_and_time(date_cell, time_cell, date_order)
+    if value.year < MIN_YEAR:
+        raise ParseError(f"“{excerpt(date_cell.text)}” is too far in the past.")
+    if value.year > now.year + 1:  # a distant year could overflow in the caller's time zone conversion
+        raise ParseError(f"“{excerpt(date_cell.text)}” is in the future.")
+    if _ends_on_next_day(value, date_cell, time_cell, row.get_cell("start_time")):
+        value += timedelta(days=1)
+        warning = f"“{time_cell.heading}” is earlier than the start time. Using the following day."
+    return JoinedTime(value, warning)
 
 
 def _append_meridiem(cell: Cell, meridiem_cell: Cell) -> Cell:
@@ -146,14 +151,19 @@ def _join_date_and_time(date_cell: Cell, time_cell: Cell, date_order: str) -> Jo
     else:
         raise ParseError(f"Invalid time: {time_cell.description}. Use the format 17:45.")
 
-    dates_differ = time_value.date() != date_value.date()
-    times_differ = date_has_time and (time_value.hour, time_value.minute) != (date_value.hour, date_value.minute)
-    if dates_differ or times_differ:
-        return JoinedTime(date_value, mismatch_warning)
-    # The cells agree. Use one that has the time of day, and take a missing zone from the other.
-    if date_has_time:
-        return JoinedTime(date_value.replace(tzinfo=date_value.tzinfo or time_value.tzinfo))
-    return JoinedTime(time_value.replace(tzinfo=time_value.tzinfo or date_value.tzinfo))
+    merged = _merge_cell_values(date_value, time_value, date_has_time=date_has_time)
+    return JoinedTime(merged) if merged else JoinedTime(date_value, mismatch_warning)
+
+
+def _merge_cell_values(date_value: datetime, time_value: datetime, *, date_has_time: bool) -> datetime | None:
+    """Merge the values of a date cell and a time cell, or return None if they disagree. Either may supply the zone."""
+    if time_value.date() != date_value.date():
+        return None
+    if not date_has_time:
+        return time_value.replace(tzinfo=time_value.tzinfo or date_value.tzinfo)
+    if (time_value.hour, time_value.minute) != (date_value.hour, date_value.minute):
+        return None
+    return date_value.replace(tzinfo=date_value.tzinfo or time_value.tzinfo)
 
 
 def _find_zone(zone_cell: Cell, timestamp_cells: tuple[Cell, ...], year: int) -> tzinfo | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -42,39 +43,50 @@ class Suspect:
 
 
 def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
-    """Return when the release went live, as it bears on an issue that began at `started_at`.
+    """Return the go-live time to display for a release suspected of causing an issue that began at `started_at`.
 
-    Pages take every time that they show for a suspect from here, so that the times agree.
+    A release can go live more than once. Use the latest time, unless that is too late to have caused the issue.
     """
-    if deployment.already_live_at:  # it was already live when first observed, so the time is an estimate
-        label = DEPLOYED if deployment.deployed_at < deployment.already_live_at else FIRST_SEEN
-        return GoLive(min(deployment.deployed_at, deployment.already_live_at), label)
-    if deployment.went_live_at and deployment.went_live_at <= started_at + START_TIME_TOLERANCE:
-        return GoLive(deployment.went_live_at, LIVE)
-    if deployment.served_at:  # its first go-live; `went_live_at` is the latest, which may be after the issue
-        return GoLive(deployment.served_at, LIVE)
+    if first_seen_at := deployment.already_live_at:  # it was live before monitoring began, so the time is an estimate
+        if deployment.deployed_at < first_seen_at:
+            return GoLive(deployment.deployed_at, DEPLOYED)
+        return GoLive(first_seen_at, FIRST_SEEN)
+    latest_go_live = deployment.went_live_at
+    if latest_go_live and latest_go_live <= started_at + START_TIME_TOLERANCE:
+        return GoLive(latest_go_live, LIVE)
+    if first_go_live := deployment.served_at:
+        return GoLive(first_go_live, LIVE)
     return GoLive(deployment.deployed_at, DEPLOYED)
 
 
 def _build_live_at(started_at: datetime, cutoff: datetime) -> Case:
-    """Return an expression for when a deployment went live, as it bears on an issue that began at `started_at`.
+    """Return an SQL expression for the go-live time by which to rank suspects for an issue that began at `started_at`.
 
-    `cutoff` is the latest go-live that could have caused the issue. `served_at` is a deployment's first go-live,
-    `went_live_at` its latest, and `already_live_at` the time at which it was first seen, if it was live by then.
+    `cutoff` is the latest go-live that could have caused the issue.
     """
     return Case(
         # It was already live when first observed and has no earlier date, so assume that it preceded the issue.
         When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at))),
-        When(went_live_at__lte=cutoff, then="went_live_at"),
-        default=Coalesce("served_at", "deployed_at"),  # if it went live again after the cutoff, use its first time
+        When(went_live_at__lte=cutoff, then="went_live_at"),  # the last time that it went live
+        default=Coalesce("served_at", "deployed_at"),  # the first time that it went live, if it ever did
     )
 
 
 def list_suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
-    """Return the releases that may have caused an issue that began at `started_at`, the likeliest first.
+    """Return the releases that may have caused an issue that began at `started_at`, the likeliest first."""
+    deployments = _list_releases_around(environment, started_at)
+    stuck = suspected_rollout(environment, started_at)
+    ranked = [_build_suspect(deployment, started_at) for deployment in deployments if deployment != stuck]
+    if stuck:
+        reason = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
+        ranked.insert(0, Suspect(stuck, GoLive(stuck.deployed_at, DEPLOYED), reason))
+    return ranked[:MAX_SUSPECTS]
 
-    The last release before the issue is always there, however old; releases after it come last. A stuck rollout
-    comes first.
+
+def _list_releases_around(environment: Environment, started_at: datetime) -> Sequence[Deployment]:
+    """Return the releases that went live shortly before an issue began, then those just after, the nearest first.
+
+    The later ones are included because the issue's start time may be inaccurate.
     """
     cutoff = started_at + START_TIME_TOLERANCE
     deployments = environment.deployments.exclude(confirmed=False).annotate(live_at=_build_live_at(started_at, cutoff))
@@ -89,13 +101,7 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     recent = [deployment for deployment in before_issue if started_at - deployment.live_at < MAX_SUSPECT_AGE]
     if not recent:
         recent = before_issue[:1]  # the last release before the issue, however old
-
-    stuck = suspected_rollout(environment, started_at)
-    ranked = [_build_suspect(deployment, started_at) for deployment in recent + after_issue if deployment != stuck]
-    if stuck:
-        reason = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
-        ranked.insert(0, Suspect(stuck, GoLive(stuck.deployed_at, DEPLOYED), reason))
-    return ranked[:MAX_SUSPECTS]
+    return recent + after_issue
 
 
 def suspected_rollout(environment: Environment, started_at: datetime | None) -> Deployment | None:

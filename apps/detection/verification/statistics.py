@@ -138,13 +138,10 @@ def compare_series(
         p_value = compute_mann_whitney_p(observed_batches, baseline_batches)
         effect = Effect(median(observed), median(baseline), min_increase)
         is_significant = effect.meets(criteria) and p_value <= criteria.significance_level
-        # A short series cannot reach the stricter level, so accept the lowest p-value that it can reach.
-        strict_level = max(OLD_BASELINE_CRITERIA.significance_level, smallest_p_value)
-        meets_strict_criteria = effect.meets(OLD_BASELINE_CRITERIA) and p_value <= strict_level
-        is_confirmed = is_baseline_recent or meets_strict_criteria
-        if is_significant and is_confirmed:
-            outcome = Outcome.REGRESSION
-        elif is_final and not is_significant:
+        if is_significant:
+            if is_baseline_recent or _meets_old_baseline_criteria(effect, p_value, smallest_p_value):
+                outcome = Outcome.REGRESSION
+        elif is_final:
             outcome = Outcome.NO_REGRESSION
     return SeriesComparison(
         outcome=outcome,
@@ -154,6 +151,12 @@ def compare_series(
         baseline_median=median(baseline) if baseline else None,
         p_value=p_value,
     )
+
+
+def _meets_old_baseline_criteria(effect: Effect, p_value: float, smallest_p_value: float) -> bool:
+    # A short series cannot reach this strict significance level, so accept the lowest p-value that it can reach.
+    significance_level = max(OLD_BASELINE_CRITERIA.significance_level, smallest_p_value)
+    return effect.meets(OLD_BASELINE_CRITERIA) and p_value <= significance_level
 
 
 def compare_errors(
@@ -193,10 +196,10 @@ def compute_upper_bound_percent(counts: ErrorCounts) -> float:
 def compute_mann_whitney_p(observed: Sequence[float], baseline: Sequence[float]) -> float:
     """Return the exact one-sided p-value for `observed` being higher, with midranks for ties. For short series."""
     pooled = sorted([*observed, *baseline])
-    # Tied values share their average rank. Adding both ends of the tie gives twice that, which is always an integer.
-    ranks = {value: bisect_left(pooled, value) + bisect_right(pooled, value) for value in pooled}
-    observed_sum = sum(ranks[value] for value in observed)
-    pooled_ranks = tuple(ranks[value] for value in pooled)
+    # Tied values share their average rank, which may be fractional. Doubling keeps integers and the same p-value.
+    doubled_ranks = {value: bisect_left(pooled, value) + bisect_right(pooled, value) for value in pooled}
+    observed_sum = sum(doubled_ranks[value] for value in observed)
+    pooled_ranks = tuple(doubled_ranks[value] for value in pooled)
     distribution = _count_rank_sums(pooled_ranks, subset_size=len(observed))
     extreme_count = sum(count for rank_sum, count in distribution.items() if rank_sum >= observed_sum)
     return extreme_count / distribution.total()

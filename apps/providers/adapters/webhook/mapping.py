@@ -131,7 +131,7 @@ class _AlertReader:
         (alert,) = build_alert(key, title, fires=is_firing, labels=labels, url=url)
 
         is_url_rejected = bool(url) and not alert.url
-        if is_url_rejected and self.settings.get("url_path"):
+        if is_url_rejected and self.settings.get("url_path"):  # warn only about a path that the user configured
             url_path = self.paths["url_path"][0]
             self._warn(f"No URL: “{url_path}” does not start with https:// or http://.")
         return alert
@@ -162,25 +162,24 @@ class _AlertReader:
         return values
 
     def _read_labels(self, node: object) -> list[tuple[str, str]]:
-        """Return the alert's labels. Each configured path gives one named label or, without a name, a set of them.
+        """Return the alert's labels. A path configured with a name gives one label; one without gives all under it.
 
-        The severity and the named labels take precedence over those from a set.
+        If names collide, the severity wins, then the explicitly named labels.
         """
         severities = self._read_optional(node, "severity_path", "severity")
-        named = {"severity": severities[0]} if severities else {}
-        unnamed: dict[str, str] = {}
+        labels = {"severity": severities[0]} if severities else {}
+        bulk_labels: dict[str, str] = {}
         for name, path in self.label_paths:
             try:
                 if name:
-                    named.setdefault(name, self._read_label(node, path, name))
+                    labels.setdefault(name, self._read_label(node, path, name))
                 else:
-                    unnamed |= self._read_label_set(node, path)
+                    bulk_labels |= self._read_label_set(node, path)
             except FieldError as error:
                 if self.settings.get("labels"):  # the default path may be absent without a warning
                     self._warn(str(error))
 
-        labels = dict(named)
-        for name, value in unnamed.items():
+        for name, value in bulk_labels.items():
             labels.setdefault(name, value)
         if len(labels) > MAX_LABELS:
             self._warn(f"An alert has more than {MAX_LABELS} labels. Only the first {MAX_LABELS} are used.")
