@@ -118,9 +118,11 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
         plan = load_plan(rollback)
         fallback = find_fallback(rollback, plan, rollback.steps.all())
         if fallback and fallback.is_recommended:
-            url, action = fallback.url, f"Propose {fallback.name}"
+            url = fallback.url
+            action = f"Propose {fallback.name}"
         elif reproposal := find_reproposal(rollback, plan):
-            url, action = reproposal.url, "Propose again"
+            url = reproposal.url
+            action = "Propose again"
     failure = load_summary(rollback)
     title = "Rollback failed" if rollback.state == RollbackState.FAILED else "Rollback cancelled"
     text = failure.brief if failure else rollback.reason

@@ -141,7 +141,7 @@ def rule_matches(rule: Rule, situation: Situation) -> bool:
 def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
     """Convert a matching Rule to a candidate, with the flags that decide its precedence over other rules.
 
-    It is procedure-specific if it names a playbook, or matched on what the action does, such as a restore or data loss.
+    "Procedure" means playbook. A rule is specific to one if it names it, or matched an impact such as a restore.
     """
     matching_impacts = situation.impacts.intersection(rule.impacts)
     procedure_impacts = matching_impacts & PROCEDURE_IMPACTS
@@ -151,7 +151,7 @@ def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
         is_procedure_specific=bool(rule.procedures or procedure_impacts),
         is_severity_specific=bool(rule.severities),
         is_restore_rule=RESTORE in procedure_impacts,
-        is_additive=is_additive(rule.impacts),
+        is_additive=is_additive(rule.impacts),  # its approvers are required in addition to those of other rules
         severities=tuple(rule.severities),
         due_minutes=rule.due_minutes,
         expires_minutes=rule.expires_minutes,

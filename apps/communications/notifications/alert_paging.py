@@ -76,8 +76,8 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
             reason=f"alarm:{incident_id}:{due_at.timestamp():.6f}",  # the deduplication key
         )
 
-    # Mark the alerts as handled. Rows locked by an incoming webhook stay due until the next run, whose repeated page is
-    # dropped as a duplicate.
+    # Mark the alerts as handled, skipping rows that an incoming webhook has locked. Those are processed again on the
+    # next run, where the deduplication key prevents a second page.
     unlocked = alerts.order_by().select_for_update(skip_locked=True, no_key=True)
     paged_at = due_at if worst else F("paged_at")  # unchanged if there was nothing to page for
     Alert.objects.filter(pk__in=unlocked.values("pk")).update(page_due_at=None, paged_at=paged_at)

@@ -40,14 +40,15 @@ def build_new_step(step_type: str) -> dict[str, object]:
         return dict(fields)
 
     # Other types are "use:<role>.<action>" for a provider action, or "ask:<role>.<check>" for a provider check.
-    kind, _, use = step_type.partition(":")
+    # If several providers implement it, the first one supplies the title.
+    prefix, _, name = step_type.partition(":")
     catalogue = get_installed_catalogue()
-    actions = catalogue.get_actions(use) if kind == "use" else ()
+    actions = catalogue.get_actions(name) if prefix == "use" else ()
     if actions:
-        return {"name": actions[0].action.title, "use": use, **_get_example_parameters("use", use)}
-    checks = catalogue.get_checks(use) if kind == "ask" else ()
+        return {"name": actions[0].action.title, "use": name, **_get_example_parameters("use", name)}
+    checks = catalogue.get_checks(name) if prefix == "ask" else ()
     if checks:
-        check = {"use": use, **_get_example_parameters("check", use)}
+        check = {"use": name, **_get_example_parameters("check", name)}
         return {"name": checks[0].check.title, "check": check}
     raise InvalidInputError("Select a step type. No step was added.", field="step_type")
 
@@ -64,16 +65,16 @@ def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
     catalogue = get_installed_catalogue()
     # Each role maps step types to labels. A type is "use:<role>.<action>" or, for a check, "ask:<role>.<check>".
     labels_by_role: dict[str, dict[str, str]] = defaultdict(dict)
-    for use, provider_actions in catalogue.actions_by_use:
-        role, _, _name = use.partition(".")
+    for action_name, provider_actions in catalogue.actions_by_use:
+        role, _, _ = action_name.partition(".")
         for provider_action in provider_actions:
             if (role, provider_action.provider) in connected:
-                labels_by_role[role][f"use:{use}"] = provider_action.action.title
-    for use, provider_checks in catalogue.checks_by_use:
-        role, _, _name = use.partition(".")
+                labels_by_role[role][f"use:{action_name}"] = provider_action.action.title
+    for check_name, provider_checks in catalogue.checks_by_use:
+        role, _, _ = check_name.partition(".")
         for provider_check in provider_checks:
             if (role, provider_check.provider.slug) in connected:
-                labels_by_role[role][f"ask:{use}"] = f"Check: {provider_check.check.title}"
+                labels_by_role[role][f"ask:{check_name}"] = f"Check: {provider_check.check.title}"
 
     for role, heading in ROLES.items():
         if role in labels_by_role:
@@ -82,9 +83,9 @@ def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
 
 
 def _get_example_parameters(kind: str, use: str) -> dict[str, object]:
-    """Return `{"with": parameters}` from the first built-in playbook step that calls `use`, or {} if there is none.
+    """Return `{"with": parameters}` from the first built-in playbook step with this action or check, or else {}.
 
-    `kind` is "use" if `use` names an action, and "check" if it names a check.
+    `use` is its name, such as "hosting.rollback". `kind` is "use" for an action and "check" for a check.
     """
     for shipped_playbook in load_built_in():
         for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:

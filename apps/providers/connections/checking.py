@@ -92,11 +92,10 @@ def save_findings(
 
     `is_routine` marks an automatic check, which is audit-logged only if its errors differ from the previous check's.
     """
-    stored = serialize_findings(findings, previous=connection.findings)
-    # Findings identify the provider account, which decides whether the connection counts as production.
-    # Skip tracking that only when a routine check reports the same account.
-    has_same_account = is_routine and list_names(stored) == list_names(connection.findings)
-    change_tracking = nullcontext() if has_same_account else track_change(connection)
+    new_findings = serialize_findings(findings, previous=connection.findings)
+    # Findings name the provider account. If that may differ, `track_change` re-evaluates whether it is production's.
+    confirms_same_account = is_routine and list_names(new_findings) == list_names(connection.findings)
+    change_tracking = nullcontext() if confirms_same_account else track_change(connection)
     with change_tracking:
         locked_connection = Connection.objects.select_for_update(no_key=True).get(pk=connection.pk)
         if locked_connection.version != connection.version:
@@ -104,14 +103,14 @@ def save_findings(
         if is_routine and locked_connection.checked_at != connection.checked_at:
             return None  # another check finished in the meantime
 
-        has_same_errors = _get_error_kinds(stored) == _get_error_kinds(locked_connection.findings)
-        locked_connection.findings = stored
+        has_same_errors = _get_error_kinds(new_findings) == _get_error_kinds(locked_connection.findings)
+        locked_connection.findings = new_findings
         locked_connection.check_ok = not any(finding.level == "error" for finding in findings)
         locked_connection.checked_at = timezone.now()
         locked_connection.save(update_fields=["findings", "check_ok", "checked_at"])
 
-        confirms_previous_check = is_routine and has_same_errors
-        if not confirms_previous_check:
+        has_nothing_to_log = is_routine and has_same_errors
+        if not has_nothing_to_log:
             result = _summarize_findings(findings)
             record_event(events.CHECKED, locked_connection, by=by, name=locked_connection.name, result=result)
         return locked_connection

@@ -33,7 +33,8 @@ class ContractSession:
     """
 
     def __init__(self, connection: Connection, *, by: Person, confirm: Confirm | None = None) -> None:
-        if confirm:  # the checks will change the project
+        """Prepare to test a hosting connection. With a `confirm` prompt, the test includes a real rollback."""
+        if confirm:  # that changes the project, so it needs the permission to manage connections
             permissions.may_connect(by).raise_if_denied()
         else:
             permissions.may_check(by, connection).raise_if_denied()

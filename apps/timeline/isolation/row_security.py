@@ -52,6 +52,7 @@ def unrestricted() -> Iterator[None]:
     try:
         yield
     finally:
+        # The tenant is a setting of the Postgres session, so restore it only if that session is still in use.
         is_same_connection = pg_connection is connection.connection
         if previous_tenant and is_same_connection and not pg_connection.closed:
             _restore_tenant(pg_connection, previous_tenant)

@@ -38,11 +38,14 @@ class GrafanaHook(TimestampHeaderScheme):
 
         With a timestamp header, the signature covers `<timestamp>:<body>`, and the timestamp must be recent.
         """
-        if not headers.get(self.header):
+        has_signature = bool(headers.get(self.header))
+        if not has_signature:
             return BEARER_HOOK.accepts(headers, body, secret, now)
-        if headers.get(self.stamp_header):
+        has_timestamp = bool(headers.get(self.stamp_header))
+        if has_timestamp:
             return super().accepts(headers, body, secret, now)
-        # An attacker could replay an expired delivery by moving its signed `<timestamp>:` prefix into the body.
+        # Only the body is signed. Reject one that starts with `<timestamp>:`, which could be a replay of an expired
+        # delivery whose timestamp was moved from the header into the body.
         if re.match(rb"\s*[0-9]+:", body):
             return False
         return self.signs(headers.get(self.header, ""), body, secret)

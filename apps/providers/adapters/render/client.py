@@ -35,6 +35,7 @@ def list_event_details(access: ConnectionConfig, event_type: str, since: str) ->
     """Return the details of the service's events of one type, oldest first."""
     query = {"type": event_type, "startTime": since}
     entries = fetch_page(access, f"{get_service_path(access)}/events", "The service's events", query)
-    events = [entry["event"] for entry in reversed(entries)]  # Render lists newest first, and timestamps can tie
+    # Render lists newest first. Reverse before sorting, so that events with equal timestamps are also oldest first.
+    events = [entry["event"] for entry in reversed(entries)]
     events.sort(key=lambda event: event["timestamp"])
     return [event["details"] for event in events]

@@ -165,7 +165,7 @@ class Teams(TeamsChatMixin, Provider):
             return ResolvedParameters(notes=(("warning", warning),))
 
         requested_channel = str(call.parameters.get("channel") or "")
-        actual_channel = resolve_channel(access, requested_channel if uses_app else "")
+        actual_channel = resolve_channel(access, requested_channel if uses_app else "")  # "" selects the default
         if not requested_channel or requested_channel.lstrip("#") == actual_channel.lstrip("#"):
             return ResolvedParameters()
         reason = "An app requires a channel ID" if uses_app else "A workflow always posts to its configured channel"

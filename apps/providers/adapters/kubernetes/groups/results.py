@@ -47,29 +47,34 @@ def merge_verifications(verifications: Mapping[str, Verification]) -> Verificati
 
 
 def apply_each(operations: Mapping[str, Callable[[], Outcome]], completed: Sequence[str] = ()) -> Outcome:
-    """Run each member's operation until one fails. `completed` names the members that an earlier attempt changed.
+    """Run each workload's operation until one fails, and return the outcome for the whole group.
 
-    A member that needs another attempt to finish does not hold up the others. Raises what the first operation raises.
+    `completed` names the workloads that an earlier attempt changed. Exceptions propagate only if nothing has changed.
     """
-    changed = list(completed)
-    accepted: list[Outcome] = []
-    remaining = list(operations)
+    changed_names = list(completed)
+    remaining_names = list(operations)
+    outcomes: list[Outcome] = []
     for name, operation in operations.items():
-        remaining.remove(name)
-        # Once a member has changed, an exception must become an outcome that reports the partial change.
-        outcome = _capture_errors(operation) if changed else operation()
-        has_failed = get_cause(outcome) is not None
+        remaining_names.remove(name)
+        # Once a workload has changed, an exception must become an outcome that reports the partial change.
+        outcome = _capture_errors(operation) if changed_names else operation()
+        has_failed = get_cause(outcome) is not None  # needing another attempt to finish is not a failure
         if has_failed:
-            return _build_failure(outcome, changed, name, remaining)
-        changed.append(name)
-        accepted.append(outcome)
+            return _build_failure(outcome, changed_names, name, remaining_names)
+        changed_names.append(name)
+        outcomes.append(outcome)
+    return _merge_outcomes(outcomes)
 
-    if not accepted:
+
+def _merge_outcomes(outcomes: Sequence[Outcome]) -> Outcome:
+    """Combine the outcomes of workloads that did not fail. If any needs another attempt, so does the group."""
+    if not outcomes:
         return Outcome(OutcomeKind.SUCCEEDED, "No workload needed a change.")
-    # If any member needs another attempt, so does the group. Otherwise, any successful outcome can represent it.
-    unfinished = next((outcome for outcome in accepted if outcome.kind is OutcomeKind.RETRY_LATER), None)
-    message = " ".join(outcome.message for outcome in accepted)
-    return replace(unfinished or accepted[0], message=message)
+    message = " ".join(outcome.message for outcome in outcomes)
+    for outcome in outcomes:
+        if outcome.kind is OutcomeKind.RETRY_LATER:
+            return replace(outcome, message=message)
+    return replace(outcomes[0], message=message)
 
 
 def _capture_errors(operation: Callable[[], Outcome]) -> Outcome:
@@ -90,7 +95,7 @@ def _capture_errors(operation: Callable[[], Outcome]) -> Outcome:
 
 
 def _build_failure(outcome: Outcome, changed: Sequence[str], failed: str, remaining: Sequence[str]) -> Outcome:
-    """Extend the outcome of the `failed` member with a summary of which members have changed."""
+    """Add a summary of the whole group to the outcome of the workload that `failed`, and decide how to continue."""
     is_unknown = outcome.kind is OutcomeKind.AMBIGUOUS
     if is_unknown:
         sections = {"Changed": changed, "Unknown": [failed], "Not changed": remaining}
@@ -102,8 +107,8 @@ def _build_failure(outcome: Outcome, changed: Sequence[str], failed: str, remain
     if not changed:
         return replace(outcome, message=f"{outcome.message} {status}")
 
-    # An ambiguous outcome would be resolved by checking whether the whole group changed, which cannot detect a
-    # partial change. Request a retry instead, because that checks each workload.
+    # The group is now partly changed. The engine would resolve an ambiguous outcome by checking only whether all of it
+    # changed, so request a retry instead, which checks each workload.
     kind = OutcomeKind.RETRY_LATER if is_unknown else outcome.kind
     message = f"{status} {outcome.message} A retry changes only the remaining workloads."
     # Wait for an operator instead of failing the run, which could not be retried and would leave mixed versions.
