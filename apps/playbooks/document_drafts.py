@@ -8,7 +8,7 @@ that the choices produce. Earlier versions stored only `slug` and `hash`.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from django.utils import timezone
@@ -78,7 +78,7 @@ def list_stored_drafts(document: Document, outline: Outline | None) -> list[Stor
     """
     revisions = list_drafts(document)
     detached = find_detached(document, revisions)  # edited, in review or published since the import
-    keys_by_slug = get_draft_keys(document)
+    keys_by_slug = get_draft_keys(document)  # a key is the line on which the procedure starts
     drafts_by_key: dict[int | None, Draft] = {}
     if outline:
         drafts_by_key = {draft.key: draft for draft in outline.drafts if _is_up_to_date(document, draft)}
@@ -105,56 +105,93 @@ def sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> Dr
     revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}
     detached = find_detached(document, revisions.values())
 
-    # Keep or discard the existing drafts.
-    records: dict[int, dict[str, str]] = {}
-    blocked = []  # detached drafts that this import would have changed
-    has_changed = False
-    for key, record in _match_records(document, imported).items():
-        revision = revisions.get(record["slug"])
-        definition = imported.definitions.get(key)
-        if revision is None:
-            continue
-        if revision in detached:
-            # Compare with the content that was imported ("hash") and that the previous import produced ("latest").
-            latest_hash = content_hash(replace(definition, slug=record["slug"])) if definition else ""
-            records[key] = record | {"latest": latest_hash}
-            if latest_hash not in (record["hash"], record.get("latest")):
-                blocked.append(revision)
-        elif definition and record.get("name", definition.name) == definition.name:
-            records[key] = record
-        else:  # removed or renamed; a renamed draft is created again, so that its slug matches its name
-            lifecycle.discard(revision, by=by)
-            has_changed = True
-
-    # Create or update a draft for each procedure.
-    digests = {draft.key: _digest_steps(draft) for draft in imported.outline.drafts} if imported.outline else {}
-    for key, definition in imported.definitions.items():
-        old_record = records.get(key)
-        slug = old_record["slug"] if old_record else definition.slug
-        if old_record is None and imported.outline:
-            used_slugs = {record["slug"] for record in records.values()}
-            slug = _get_unique_slug(document, slug, used_slugs)
-        old_revision = revisions[slug] if old_record else None
-        if old_revision in detached:
-            continue
-        new_revision = _write_draft(document, old_revision, replace(definition, slug=slug), by=by)
-        records[key] = {
-            "slug": slug,
-            "name": definition.name,
-            "hash": new_revision.content_hash,
-            "steps": digests.get(key, ""),
-            "text": _digest_text(new_revision),
-        }
-        if records[key] != old_record:
-            has_changed = True
-
-    if blocked and not has_changed:
+    pruned = _prune_drafts(document, imported, revisions, detached, by=by)
+    records = _write_drafts(document, imported, pruned.records, revisions, detached, by=by)
+    has_changed = pruned.has_discarded or records != pruned.records
+    if pruned.conflicts and not has_changed:
         raise ApplicationError(
-            f"“{blocked[0].playbook.name}” has changed since the import. Make further changes in the editor. "
+            f"“{pruned.conflicts[0].playbook.name}” has changed since the import. Make further changes in the editor. "
             "Nothing was changed.",
             code="changed_meanwhile",
         )
-    return {str(key): record for key, record in records.items()}
+    return {str(line): record for line, record in records.items()}
+
+
+@dataclass(frozen=True)
+class PrunedDrafts:
+    """What remains of the previous import."""
+
+    records: dict[int, dict[str, str]]  # by the procedure's first line
+    conflicts: list[Revision]  # detached drafts that the new import would have changed
+    has_discarded: bool
+
+
+def _prune_drafts(
+    document: Document,
+    imported: ImportResult,
+    revisions: Mapping[str, Revision],
+    detached: set[Revision],
+    *,
+    by: Person,
+) -> PrunedDrafts:
+    """Discard the drafts of removed or renamed procedures, except those that users have changed (`detached`)."""
+    records: dict[int, dict[str, str]] = {}
+    conflicts = []
+    has_discarded = False
+    for line, record in _match_records(document, imported).items():
+        revision = revisions.get(record["slug"])
+        definition = imported.definitions.get(line)
+        if revision is None:
+            continue
+        if revision in detached:
+            new_hash = content_hash(replace(definition, slug=record["slug"])) if definition else ""
+            records[line] = record | {"latest": new_hash}
+            earlier_hashes = (record["hash"], record.get("latest"))  # as last stored, and as last parsed
+            if new_hash not in earlier_hashes:
+                conflicts.append(revision)
+        elif definition and record.get("name", definition.name) == definition.name:  # old records have no name
+            records[line] = record
+        else:  # removed or renamed; a renamed draft is created again, so that its slug matches its name
+            lifecycle.discard(revision, by=by)
+            has_discarded = True
+    return PrunedDrafts(records, conflicts, has_discarded)
+
+
+def _write_drafts(
+    document: Document,
+    imported: ImportResult,
+    old_records: Mapping[int, dict[str, str]],
+    revisions: Mapping[str, Revision],
+    detached: set[Revision],
+    *,
+    by: Person,
+) -> dict[int, dict[str, str]]:
+    """Create or update each procedure's draft, except those that users have changed (`detached`).
+
+    Returns the slug, name and hashes of every draft, by the procedure's first line in the document.
+    """
+    records = dict(old_records)
+    step_digests = {draft.key: _digest_steps(draft) for draft in imported.outline.drafts} if imported.outline else {}
+    for line, definition in imported.definitions.items():
+        slug = definition.slug
+        old_revision = None
+        if line in old_records:
+            slug = old_records[line]["slug"]
+            old_revision = revisions[slug]
+        elif imported.outline:  # the slug was generated from a heading, so it may be in use
+            used_slugs = {record["slug"] for record in records.values()}
+            slug = _get_unique_slug(document, slug, used_slugs)
+        if old_revision in detached:
+            continue
+        new_revision = _write_draft(document, old_revision, replace(definition, slug=slug), by=by)
+        records[line] = {
+            "slug": slug,
+            "name": definition.name,
+            "hash": new_revision.content_hash,
+            "steps": step_digests.get(line, ""),
+            "text": _digest_text(new_revision),
+        }
+    return records
 
 
 def _match_records(document: Document, imported: ImportResult) -> dict[int, dict[str, str]]:
@@ -162,15 +199,15 @@ def _match_records(document: Document, imported: ImportResult) -> dict[int, dict
 
     A procedure that has moved to another line is recognised by its slug or its name.
     """
-    records = {int(key): record for key, record in document.import_report.get("drafts", {}).items()}
-    for key, definition in imported.definitions.items():
-        if key in records:
+    records = {int(line): record for line, record in document.import_report.get("drafts", {}).items()}
+    for line, definition in imported.definitions.items():
+        if line in records:
             continue
-        stale_keys = records.keys() - imported.definitions.keys()
-        for stale_key in stale_keys:
-            record = records[stale_key]
+        vacated_lines = records.keys() - imported.definitions.keys()  # no procedure starts there any more
+        for old_line in vacated_lines:
+            record = records[old_line]
             if definition.slug == record["slug"] or definition.name == record.get("name"):
-                records[key] = records.pop(stale_key)
+                records[line] = records.pop(old_line)
                 break
     return records
 
@@ -194,10 +231,11 @@ def _digest_steps(draft: Draft) -> str:
     """Return a hash of the draft's steps, to detect that parsing the document now gives different steps."""
     steps = []
     for step in draft.steps:
+        # An accepted offer replaces the manual step with an automated action.
         automated_action = step.accepted_offer.key if step.accepted_offer else None
         steps.append((step.name, step.markdown, automated_action))
-    # Also hash which steps are assumed to be a restore, or have commands that a nearby action makes unnecessary.
-    # They are appended separately, so that drafts without such steps keep the digest that earlier versions stored.
+    # The parser adjusts a step if its name suggests a restore, or if an automated action covers its commands.
+    # Hash those line numbers outside the tuples above, so that stored digests of all other drafts remain valid.
     adjusted_lines = [step.line for step in draft.steps if step.is_named_restore or step.covered]
     return hashlib.sha256(repr([*steps, *adjusted_lines]).encode()).hexdigest()
 
@@ -209,6 +247,7 @@ def _write_draft(document: Document, revision: Revision | None, definition: Defi
     if revision is None:
         revision = lifecycle.create_draft(document.organisation, by=by, content=to_yaml(definition), document=document)
     else:
+        # `edits` is the revision's edit count, used as an optimistic lock.
         revision = lifecycle.revise(revision, by=by, content=to_yaml(definition), edits=revision.edits)
     # The playbook may still have the name of a discarded or outdated draft.
     Playbook.objects.filter(pk=revision.playbook_id, published=None).update(name=definition.name, kind=definition.kind)
@@ -239,7 +278,10 @@ def _is_slug_taken(document: Document, slug: str) -> bool:
     names = UNTITLED_NAMES if document.name in UNTITLED_NAMES else (document.name,)
     earlier_imports = Document.objects.filter(name__in=names, revisions__playbook__in=same_slug).exclude(pk=document.pk)
     latest_import = earlier_imports.order_by("-created_at").first()
-    return latest_import is None or not _are_same_document(bytes(latest_import.original), bytes(document.original))
+    if latest_import is None:
+        return True
+    is_earlier_version = _are_same_document(bytes(latest_import.original), bytes(document.original))
+    return not is_earlier_version
 
 
 def _are_same_document(content: bytes, other_content: bytes) -> bool:

@@ -17,15 +17,14 @@ def was_written_here(run_dir: Path, directory_id: str | None) -> bool:
 
 
 def _last_ran_here(data_dir: DataDir) -> bool:
-    """Return True if `data_dir` is where the instance last ran, possibly since moved, and not a copy of it.
+    """Return True if `data_dir` is the instance's original directory, even if moved, and False for a copy.
 
-    This checks the path in the saved environment, for files from the first release, which did not record their
-    directory's inode. Returns False if no environment was saved, as after an incomplete start.
+    This is the fallback for old installations, which recorded the directory's path but not its inode.
     """
     try:
         lines = data_dir.environment.read_text().splitlines()
     except OSError:
-        return False
+        return False  # no environment file was saved, as after an incomplete start
     for line in lines:
         if line.startswith("PORTAL_DATA_DIR="):
             recorded_dir = Path(line.removeprefix("PORTAL_DATA_DIR="))

@@ -88,7 +88,7 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
     now = database_now()
     terms.validate(now)
     revision = _require_schedulable(playbook, environment)
-    lock_rules_shared(playbook.organisation_id)
+    lock_rules_shared(playbook.organisation_id)  # the approval rules must not change until the request is stored
     policy_decision = _require_approvable(revision, environment, by)
 
     schedule = DrillSchedule(

@@ -47,31 +47,34 @@ class ProcedureIndex:
             self.containers.update(procedure.section.path)
 
     def includes(self, procedure: Procedure, section: Section) -> bool:
-        """Return True if the section's content belongs in the procedure's draft.
-
-        Steps belong only to their own procedure. Other content is shared by all procedures under the nearest enclosing
-        section that has a procedure.
-        """
-        # If the section holds steps, climb to the section that starts their procedure (one of `self.heads`).
-        owner = section
-        while owner.parent and owner not in self.heads:
-            if owner.role not in (Role.STEPS, Role.ALTERNATIVE):
-                break
-            owner = owner.parent
+        """Return True if a section of the runbook belongs in the draft playbook for this procedure."""
+        # Steps belong only to the procedure that they are under. A head is a section that starts a procedure.
+        owner = self._find_step_owner(section)
         if owner in self.heads:
             return owner in procedure.heads
 
-        # The content is shared. `path` runs from the root to a section, and `containers` are or enclose a procedure.
-        for ancestor in reversed(owner.path):
+        # Other content, such as contacts, is shared by the procedures under the nearest ancestor that contains any.
+        for ancestor in reversed(owner.path):  # `path` runs from the root down to the section
             if ancestor in self.containers:
                 return ancestor in procedure.section.path
         return False
 
+    def _find_step_owner(self, section: Section) -> Section:
+        """Return the nearest section, from this one upwards, that starts a procedure or does not hold steps."""
+        while section.parent and section.role in (Role.STEPS, Role.ALTERNATIVE):
+            if section in self.heads:  # it starts a procedure
+                break
+            section = section.parent
+        return section
+
 
 def _stands_alone(section: Section) -> bool:
     """Return True if the section starts a procedure that takes no steps from an enclosing one."""
+    if section.role is Role.PROCEDURE:
+        return True
     if section.role is not Role.ALTERNATIVE:
-        return section.role is Role.PROCEDURE
+        return False
+
     parent = section.parent
     if parent is None or parent.role not in STEP_ROLES:  # there are no enclosing steps
         return True
@@ -79,14 +82,18 @@ def _stands_alone(section: Section) -> bool:
     is_one_of_several_options = len(parent.alternatives) > 1  # such options share the steps around them
     if parent_is_shared or is_one_of_several_options:
         return False
-    # A lone alternative is a substitute for the enclosing procedure if that procedure can roll back without it.
-    # A section's `effects` are what its commands roll back, and `own_effects` excludes subsections.
-    step_siblings = [sibling for sibling in parent.sections if sibling.role is Role.STEPS]
-    return bool(parent.own_effects) or any(sibling.effects for sibling in step_siblings)
+    # A lone alternative, such as “Manual fallback”, replaces the enclosing procedure if that is complete without it.
+    return _has_rollback_commands_in_steps(parent)
+
+
+def _has_rollback_commands_in_steps(section: Section) -> bool:
+    """Return True if the section's own text or one of its steps has commands that roll something back (`effects`)."""
+    steps = [child for child in section.sections if child.role is Role.STEPS]
+    return bool(section.own_effects) or any(step.effects for step in steps)
 
 
 def _expand(head: Section) -> Iterator[tuple[Section, ...]]:
-    """Yield each variant of a procedure as `head` followed by the nested alternatives that the variant takes."""
+    """Yield each path from the section `head` through its nested alternatives, such as (Rollback, Option A)."""
     alternatives = _find_alternatives_to_expand(head)
     if not alternatives:
         yield (head,)
@@ -98,16 +105,16 @@ def _expand(head: Section) -> Iterator[tuple[Section, ...]]:
 def _find_alternatives_to_expand(head: Section) -> list[Section]:
     """Return the alternatives (“Option A”, “Option B”) under `head` that each get a draft playbook of their own.
 
-    If several steps have alternatives, prefer the first group with `effects`, that is, with rollback commands.
+    Only one step's alternatives are returned: preferably the first whose commands roll something back (`effects`).
     """
-    step_sections = list(_walk_steps(head))
-    groups = [section.alternatives for section in step_sections if len(section.alternatives) > 1]
-    for group in groups:
-        if any(section.effects for section in group):
-            return group
-    # If the rollback is elsewhere, the alternatives only prepare or verify it, and need no drafts of their own.
-    rolls_back_elsewhere = any(section.own_effects for section in step_sections)
-    return groups[0] if groups and not rolls_back_elsewhere else []
+    steps = list(_walk_steps(head))
+    branching_steps = [step for step in steps if len(step.alternatives) > 1]
+    for step in branching_steps:
+        if any(alternative.effects for alternative in step.alternatives):
+            return step.alternatives
+    if any(step.own_effects for step in steps):
+        return []  # the rollback is outside the alternatives, so they only prepare or verify it
+    return branching_steps[0].alternatives if branching_steps else []
 
 
 def _walk_steps(section: Section) -> Iterator[Section]:
@@ -121,9 +128,10 @@ def name_procedures(procedures: Sequence[Procedure], document_title: str) -> dic
     """Name each procedure by its heading, with as many enclosing headings as it takes to be clear and unique."""
     if len(procedures) == 1 and ROLLBACK_RE.search(document_title):
         return {procedures[0]: document_title}
+    # The headings above each procedure, outermost first, such as ["Runbook", "Database", "Option A"].
     titles = {procedure: _list_specific_titles(procedure, document_title) for procedure in procedures}
 
-    # A name's depth is the number of innermost titles that it uses.
+    # A name joins the last `depth` titles: depth 2 gives "Database: Option A".
     depths = {}
     for procedure in procedures:
         own_title = titles[procedure][-1]
@@ -141,7 +149,7 @@ def name_procedures(procedures: Sequence[Procedure], document_title: str) -> dic
         for procedure in clashing:
             depths[procedure] += 1
 
-    for procedure in clashing:
+    for procedure in clashing:  # all of their titles are identical
         names[procedure] += f" (line {procedure.section.line})"
     return names
 
@@ -154,7 +162,7 @@ def _list_specific_titles(procedure: Procedure, document_title: str) -> list[str
     titles = [document_title or DEFAULT_NAME]
     titles += [heading for heading in headings if not is_generic_title(heading)]
 
-    # Keep a generic last heading if nothing else says that this is a rollback.
+    # If no title mentions a rollback, restore a generic last heading that does, such as “Rollback steps”.
     mentions_rollback = any(ROLLBACK_RE.search(title) for title in titles)
     if not mentions_rollback and headings and ROLLBACK_RE.search(headings[-1]):
         titles.append(headings[-1])

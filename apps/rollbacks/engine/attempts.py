@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from datetime import timedelta
 from uuid import UUID
@@ -112,6 +112,7 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
         _require_expected_state(leased_run, planned_step, part, observation)
         _require_destructive_call_allowed(leased_run, planned_step, part, journal)
     except (BaselineDeniedError, DriftError):
+        # Nothing is sent, but save the log of what was observed, provided that this worker still holds the lease.
         with leased_run.fenced_if_unchanged():
             leased_run.write_log_lines(journal, position)
         raise
@@ -121,17 +122,14 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
 def _require_expected_state(
     leased_run: LeasedRun, planned_step: PlannedStep, part: str, observation: Observation
 ) -> None:
-    """Raise `BaselineDeniedError` or `DriftError` unless the provider's observed state makes it safe to send.
-
-    An identity is the set of facts about the resource that must not have changed since the run was planned.
-    """
+    """Raise `BaselineDeniedError` or `DriftError` unless the provider's observed state makes it safe to send."""
     read_error = leased_run.build_cause(planned_step.position, observation.cause, "baseline")
-    expected_identity = planned_step.get_expected_identity(part)
+    planned_state = planned_step.get_expected_identity(part)
     is_required_step = planned_step.spec["on_failure"] != "continue"
     # If an earlier request may have created something, only reading the state can prevent a duplicate.
     may_duplicate = is_required_step and _has_unresolved_findable_attempt(leased_run, planned_step, part)
     # Some credentials may write but not read, so a state that was unreadable during planning is not required now.
-    must_compare_with_plan = is_required_step and expected_identity is not None
+    must_compare_with_plan = is_required_step and planned_state is not None
     must_be_readable = may_duplicate or must_compare_with_plan
     if must_be_readable and read_error and causes.is_fixable(read_error):  # an operator can restore access
         raise BaselineDeniedError(read_error)
@@ -143,12 +141,21 @@ def _require_expected_state(
             "again. Retry later."
         )
 
-    if expected_identity is None or not observation.identity or observation.in_progress:
+    if planned_state is not None:
+        _require_no_drift(leased_run, planned_step.position, part, observation, planned_state)
+
+
+def _require_no_drift(
+    leased_run: LeasedRun, position: int, part: str, observation: Observation, planned_state: Mapping[str, object]
+) -> None:
+    """Raise `DriftError` if something other than this run has changed the resource since the run was planned."""
+    current_state = observation.identity
+    if not current_state or observation.in_progress:
         return  # there is no settled state to compare
-    earlier_attempts = leased_run.get_attempts(planned_step.position, "apply", part)
+    earlier_attempts = leased_run.get_attempts(position, "apply", part)
     if observation.is_partial and earlier_attempts:
         return  # the difference is this run's own unfinished change
-    if dict(observation.identity) != dict(expected_identity):
+    if dict(current_state) != dict(planned_state):
         raise DriftError(
             f"The current state does not match the plan: {observation.summary} No request was sent. Review the step, "
             "or cancel and propose a new rollback."
@@ -201,8 +208,10 @@ def send_attempt(
     assert call is not None
     access = leased_run.get_access(planned_step)  # first, so that a failure here leaves no intent behind
     call_seconds = planned_step.get_call_timeout(kind)
-    leased_run.heartbeat.start_phase(seconds=call_seconds + 10)  # if the call hangs for longer, the lease lapses
-    leased_run.heartbeat.ensure_lease(seconds=settings.ENGINE_CALL_SECONDS + 5)  # heartbeats cover longer calls
+    # Heartbeats renew the lease until the call is 10s overdue, so that another worker can take over from a hung one.
+    leased_run.heartbeat.start_phase(seconds=call_seconds + 10)
+    # Start with enough lease for a call of the default length, plus a margin.
+    leased_run.heartbeat.ensure_lease(seconds=settings.ENGINE_CALL_SECONDS + 5)
 
     intent_time = time.monotonic()
     attempt = _commit_intent(leased_run, position, part, kind, call, observation, observation_journal or Journal())
@@ -286,14 +295,15 @@ def _commit_intent(
         kind=kind,
         part=part,
         number=earlier_attempts[-1].number + 1 if earlier_attempts else 1,
-        fence=leased_run.lease.fence,
+        fence=leased_run.lease.fence,  # the fencing token of this worker's lease
         owner=leased_run.lease.owner,
         idempotency_key=build_idempotency_key(leased_run.rollback, position, part, kind),
         request_digest=hash_request(call),
     )
     if observation:
         attempt.baseline = dict(observation.identity)  # the state to compare with if the response is lost
-    if observation and planned_step.action.keeps_copy:  # it takes a backup, which is identified by what is new
+    if observation and planned_step.action.keeps_copy:
+        # The action creates a backup. Record what exists now, so that the new backup can be told apart later.
         attempt.evidence = {"before": dict(observation.readings)}
 
     def write_intent(run: Rollback) -> None:
@@ -360,7 +370,7 @@ def _require_committed(attempt_id: UUID, connection_error: Exception) -> None:
 def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, journal: Journal) -> None:
     """Record the call's outcome and update the step."""
     failpoint("before_outcome_commit")
-    # The outcome is committed without waiting. If that cannot be confirmed, this summary is spooled to disk.
+    # A deferred write does not wait for its commit. If the commit cannot be confirmed, this is saved to disk instead.
     spool_payload: dict[str, object] = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
     cause = leased_run.build_cause(attempt.position, get_cause(outcome), "request")
 
@@ -372,10 +382,10 @@ def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, j
         close_attempt(run, step, current_attempt, outcome)
         leased_run.write_log_lines(journal, current_attempt.position)
         if current_attempt.kind == "apply" and leased_run.is_applied(current_attempt.position):
-            # Every part of the step is applied. The event from `close_attempt` also covers this transition.
+            # All of the step's requests have succeeded. `close_attempt` has already written the audit event.
             transition_step(step, StepState.VERIFYING)
         else:
-            update(step, ("indicators",))
+            update(step, ("indicators",))  # saves the progress indicators that `close_attempt` set
 
     leased_run.write(write_outcome, deferred=True, on_lost=lambda: spool.save_result(attempt.pk, spool_payload))
 

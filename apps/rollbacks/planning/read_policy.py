@@ -48,16 +48,18 @@ class ReadPolicy:
     def authorise_check(self, spec: StepSpec, provider: Provider, call: ActionCall) -> str:
         """Return why the requester may not run this check during planning, or "" if they may.
 
-        Only database queries and unreviewed steps (unpublished, or using a free-form input) are restricted. If they
-        are allowed, they are recorded in the audit log.
+        Restricted checks that are allowed are recorded in the audit log.
         """
-        is_unreviewed = spec["name"] in self.unreviewed_steps
-        if not is_unreviewed and not provider.list_queries(call):
-            return ""
+        is_reviewed = spec["name"] not in self.unreviewed_steps  # published, and without free-form inputs
+        if is_reviewed and not provider.list_queries(call):
+            return ""  # only unreviewed steps and database queries are restricted
+
         connection = self._get_connection(spec)
-        denial_reason = self._get_denial_reason(connection) if is_unreviewed else ""
-        is_reviewed_dry_run = not is_unreviewed and self.is_dry_run  # exempt from the restrictions on queries
-        if not is_reviewed_dry_run and not denial_reason:
+        if not is_reviewed:  # needs permission for both the connection and the queries
+            denial_reason = self._get_denial_reason(connection) or self._get_query_denial_reason(provider, call)
+        elif self.is_dry_run:  # a dry run may run any reviewed query
+            denial_reason = ""
+        else:
             denial_reason = self._get_query_denial_reason(provider, call)
         if denial_reason:
             return denial_reason
@@ -65,18 +67,17 @@ class ReadPolicy:
         return ""
 
     def authorise_readings(self, readings: Sequence[PartReading]) -> None:
-        """Set `skip_reason` on each reading of an unreviewed step that the requester may not cause.
-
-        This covers queries and requests that the playbook's author wrote. In a dry run, it also covers reads whose
-        parameters select what is read, such as a flag.
-        """
+        """Set `skip_reason` on each planned provider read that the requester is not permitted to make."""
         for reading in readings:
-            if reading.spec["name"] not in self.unreviewed_steps:
+            is_reviewed = reading.spec["name"] not in self.unreviewed_steps  # published, and without free-form inputs
+            if is_reviewed:
                 continue
+            # A custom read runs a query or request that the playbook's author wrote.
             if not reading.skip_reason and reading.provider.has_custom_read(reading.call):
                 reading.skip_reason = self._authorise_custom_read(reading)
+            # In a directed read, the parameters choose what is read, such as any flag, which a dry run would reveal.
             if self.is_dry_run and _is_directed_by_parameters(reading):
-                self._authorise_directed_read(reading)
+                self._authorise_directed_read(reading)  # sets `skip_reason` if denied
 
     def _authorise_custom_read(self, reading: PartReading) -> str:
         """Authorise a query or request that the playbook's author wrote.
