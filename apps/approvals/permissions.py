@@ -68,16 +68,14 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
 
 
 def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
-    """Explain why the voter can cast none of the missing votes (slots).
-
-    The reason is a conflict of interest, a backup approver's waiting time, a missing permission or a missing role.
-    """
-    if denial_reason := get_last_slot_denial_reason(voter.person, approval_request):
-        return denial_reason
+    """Explain why the voter can cast none of the missing votes (slots)."""
+    if conflict_of_interest := get_last_slot_denial_reason(voter.person, approval_request):
+        return conflict_of_interest
     open_slots = list_open_slots(approval_request)
     names = get_role_names(approval_request.organisation_id)
     action = PERMISSION_LABELS[approval_request.required_permission]
 
+    # A backup approver (substitute) may vote only from the slot's `substitutes_from` time.
     substitute_slots = [slot for slot in open_slots if voter.is_substitute_for(slot) and slot.substitutes_from]
     if substitute_slots:
         backup_roles = _format_slot_roles(substitute_slots, names)
@@ -86,7 +84,13 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
         earliest_time = min(slot.substitutes_from for slot in substitute_slots if slot.substitutes_from)
         time_text = f"{timezone.localtime(earliest_time):%H:%M:%S %Z}"
         return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
+    return _explain_missing_role_or_permission(voter, open_slots, names, action)
 
+
+def _explain_missing_role_or_permission(
+    voter: Voter, open_slots: Sequence[ApproverSlot], names: dict[str, str], action: str
+) -> str:
+    """Tell an ineligible voter what they lack. `names` maps role slugs to display names."""
     needed_slugs = {role for slot in open_slots for role in slot.roles}
     # A voter who has a required role, or needs none, can only be lacking the permission.
     held_slugs = sorted(needed_slugs & voter.role_slugs)

@@ -205,7 +205,7 @@ def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -
 
 @require_POST
 def release_production_accounts(request: Request, connection_id: UUID) -> HttpResponse:
-    """Stop treating a connection's accounts as production."""
+    """Stop treating the provider accounts that a connection uses as production resources."""
     permissions.may_manage_services(request.person).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("deployments:services"))
     connection = get_or_404(Connection, request, pk=connection_id)

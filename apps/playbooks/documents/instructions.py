@@ -56,9 +56,9 @@ def is_instruction(block: Block) -> bool:
     if block.kind is BlockKind.ROW:
         return is_step_table(block.headers)
     if block.kind is BlockKind.CODE:
-        if BAD_EXAMPLE_RE.search(block.text):
+        if BAD_EXAMPLE_RE.search(block.text):  # a comment such as "# Wrong:" marks what not to run
             return False
-        return block.ordered or bool(find_commands(block.text))
+        return block.ordered or bool(find_commands(block.text))  # `ordered` means a numbered list item
     if block.ordered:
         return not is_toc_entry(block)
     has_fenced_command = "```" in block.text and bool(find_commands(block.text))

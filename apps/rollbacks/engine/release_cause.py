@@ -22,13 +22,10 @@ BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge, build or
 
 
 def find_release_cause(environment: Environment, deployment: Deployment) -> ReleaseCause:
-    """Return the run and incident that best explain a change to this deployment.
-
-    In order of preference: a run that just switched to or from it, a run whose rollout of it is still pending, a run
-    that may have built it, or else only the latest open incident.
-    """
+    """Return the run and incident that best explain why this deployment went live or was replaced."""
     recent_runs = list(_filter_recent_runs(environment))
     for run in recent_runs:
+        # Provider changes are attributed to a run only until shortly after it has finished.
         if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
             continue
         is_target = _switches_to(run, run.acted_at, environment, deployment)
@@ -40,16 +37,15 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     for run in recent_runs:
         if _may_have_built(run):
             return ReleaseCause(incident=run.incident_id, builder=run)
+
+    # No run explains the change, so link it only to the latest open incident.
     open_incidents = Incident.objects.active().affecting(environment).order_by("-started_at")
     return ReleaseCause(incident=open_incidents.values_list("pk", flat=True).first())
 
 
 def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
-    """Return the runs that may have changed something, latest first, annotated with when they began to (`acted_at`).
-
-    `first_call_at` is not enough, because it is only set once a call has ended. A long call that is still open, or a
-    manual step, can change the release before then.
-    """
+    """Return the runs that may have changed something, latest first. `acted_at` is when each began to do so."""
+    # `first_call_at` is set only once a provider call has ended, so also consider calls in progress and manual steps.
     open_attempts = Attempt.objects.filter(rollback=OuterRef("pk"), state__in=sorted(OPEN_ATTEMPT_STATES))
     manual_steps = Step.objects.filter(rollback=OuterRef("pk"), kind="human").order_by("started_at")
     acted_at = Least(
@@ -75,8 +71,9 @@ def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, de
     if target is None:
         return False
     has_reached_target = target.went_live_at is not None and target.went_live_at >= acted_at
-    if has_reached_target and environment.live_id not in (target.pk, run.previous_id, deployment.pk):
-        return False  # another release has gone live since
+    is_unrelated_release_live = environment.live_id not in (target.pk, run.previous_id, deployment.pk)
+    if has_reached_target and is_unrelated_release_live:
+        return False  # the run's switch is over, so it cannot explain a later change
     if deployment == target:
         return True
     if run.previous and has_same_artefact(run.previous, target):
@@ -85,7 +82,7 @@ def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, de
 
 
 def _find_run_with_pending_rollout(environment: Environment, deployment: Deployment) -> Rollback | None:
-    """Return the latest run if it has ended, but the provider is still rolling out the target that it requested."""
+    """Return the latest run if it requested this deployment and the provider is still rolling it out, else None."""
     if environment.desired_id != deployment.pk:  # `desired` is the deployment that is being rolled out
         return None
     # A stuck rollout can be arbitrarily old, so then look beyond the recent runs.
@@ -105,12 +102,12 @@ def _describe_run(run: Rollback, *, is_target: bool) -> ReleaseCause:
     `is_target` is True if the run switches to the deployment in question, and False if it switches away from it.
     """
     positions = _list_switch_positions(run)
-    has_undone_switch = _may_have_sent(run, "compensate", positions)
+    has_undone_switch = _may_have_sent(run, "compensate", positions)  # "compensate" requests undo a step
     return ReleaseCause(
         run,
         run.incident_id,
         is_target=is_target,
-        is_undo=has_undone_switch and not is_target,
+        is_undo=has_undone_switch and not is_target,  # the run is switching back to this deployment
         is_in_progress=run.state in PROGRESSING_STATES,
         is_switch_done=run.steps.filter(position__in=positions, state=StepState.SUCCEEDED, compensated=False).exists(),
     )

@@ -140,8 +140,9 @@ def _choose_approval_action(status: GroupStatus) -> Callable[[], None] | None:
     Its member runs are approved together, so once one's request expires or is withdrawn, the others are closed too.
     """
     pending = [member for member in status.members if member.state == RollbackState.AWAITING_APPROVAL]
-    if not pending:  # all members were either approved or ended
-        return partial(_record_approval, status.group) if status.unfinished else None
+    if not pending:
+        was_approved = bool(status.unfinished)  # otherwise every member has ended
+        return partial(_record_approval, status.group) if was_approved else None
     has_ended_member = len(pending) < len(status.members)
     if has_ended_member or database_now() >= status.expires_at:
         return partial(_expire, pending)
@@ -161,10 +162,13 @@ def _choose_stage_action(status: GroupStatus) -> Callable[[], None] | None:
         return None
     if reason := _get_reason_to_give_up(status):
         return partial(cancel_unstarted, status.waiting, reason)
-    if status.group.pause_requested or status.unverified:  # unverified: runs of started stages yet to succeed
+    has_incomplete_stage = bool(status.unverified)  # a run of a started stage has yet to succeed
+    if status.group.pause_requested or has_incomplete_stage:
         return None
-    if status.group.current_stage > 0:  # the first stage has already reserved the environments
+    if status.group.current_stage > 0:
         return partial(_start_next_stage, status)
+
+    # The first stage reserves the environments for all stages, so it waits until they are all free.
     if any(map(environment_queue.find_blocking_run, status.members)):
         return None
     return partial(_reserve_and_start, status)
@@ -224,9 +228,9 @@ def _reserve_and_start(status: GroupStatus) -> None:
 
 
 def _supersede_runs_ahead(status: GroupStatus) -> None:
-    """End earlier runs in the members' environments that have made all their changes and are only monitoring.
+    """Clear the way for a group of runs (`members`) by ending earlier runs in their environments.
 
-    Raises `ReservationConflictError` if any other run is ahead of a member.
+    Only a run that has made all its changes can be ended. Any other raises `ReservationConflictError`.
     """
     member_by_run_ahead = {}
     for member in status.members:

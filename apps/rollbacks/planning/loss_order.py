@@ -24,7 +24,7 @@ def sort_plan_losses(losses: Iterable[str], steps: Sequence[StepSpec], schema_lo
 
 
 def sort_playbook_losses(losses: Iterable[str], definition: Definition, schema_loss: str) -> list[str]:
-    """Order losses like `sort_plan_losses`, for a playbook that has not been planned yet."""
+    """Order a playbook's data loss warnings: database and schema ones first, those without user data last."""
     roles = {loss.text: getattr(step, "role", "") for step in definition.steps for loss in step.losses}
     minor = {loss for loss, role in roles.items() if role in NO_USER_DATA_ROLES}
     severe = {loss for loss, role in roles.items() if role == "database"}

@@ -99,18 +99,22 @@ def _find_incident(environment: Environment, origin: RollbackOrigin | None, pers
     `environment` or the person may lead it. Otherwise, use the latest incident that affects `environment`.
     """
     active = Incident.objects.visible_to(person).active().order_by("-declared_at")
-    own_incidents = list(active.affecting(environment))
+    environment_incidents = list(active.affecting(environment))
     if origin and origin.environment_id:  # the ID is missing if the viewer cannot see that environment
-        runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
-        run = runs.select_related("incident").order_by("-proposed_at").first()
-        if run:
+        if run := _find_origin_run(origin):
             candidates = active.filter(pk=run.incident.merged_into_id or run.incident_id)
         else:  # the rollback was made outside the portal
             candidates = active.affecting(origin.environment_id)
-        original = candidates.first()
-        if original and (original in own_incidents or may_lead(person, original)):
-            return original
-    return own_incidents[0] if own_incidents else None
+        origin_incident = candidates.first()
+        if origin_incident and (origin_incident in environment_incidents or may_lead(person, origin_incident)):
+            return origin_incident
+    return environment_incidents[0] if environment_incidents else None
+
+
+def _find_origin_run(origin: RollbackOrigin) -> Rollback | None:
+    """Return the latest rollback to the origin's target that got as far as calling a provider, or None."""
+    runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
+    return runs.select_related("incident").order_by("-proposed_at").first()
 
 
 def _get_declaration_values(environment: Environment, origin: RollbackOrigin | None) -> dict[str, object]:

@@ -30,6 +30,7 @@ from rollback_portal.sdk.contract import (
     Outcome,
     ResolvedParameters,
 )
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.code_hosts import verify_workflow_run
@@ -57,7 +58,14 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
             f"This step has not started the {_describe_pipeline(call)}.",
             identity={"run": "absent"},
         )
+    return _build_pipeline_observation(call, pipeline)
 
+
+def _build_pipeline_observation(call: ActionCall, pipeline: object) -> Observation:
+    """Report a pipeline as DESIRED if it succeeded, and as OTHER if it failed or is still running.
+
+    `identity` is compared between observations to detect changes; `readings` holds details for display.
+    """
     status = require_text(pipeline, "status", expected="a pipeline")
     url = str(dig(pipeline, "web_url") or "")
     readings = {"page": url, "run": dig(pipeline, "id")}
@@ -84,7 +92,11 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     variables = [{"key": str(name), "value": _format_variable(value)} for name, value in inputs.items()]
     variables.append({"key": _get_marker_variable(call), "value": attempt.marker})
     response = send_write(access, attempt, "POST", "/pipeline", {"ref": ref, "variables": variables})
+    return _classify_start(access, call, response, ref)
 
+
+def _classify_start(access: ConnectionConfig, call: ActionCall, response: Response, ref: str) -> Outcome:
+    """Return the outcome of a request to start a pipeline on `ref`."""
     error_text = extract_error_text(access, response) if response.status in (400, 403) else ""
     if "variables" in error_text.lower():  # the project restricts who may set them
         message = f"The token's user is not allowed to set pipeline variables: “{error_text}”. Nothing was changed."

@@ -44,7 +44,7 @@ def _check_ingestion_key_or_host(access: ConnectionConfig) -> Finding | None:
 
 
 def _check_write_scopes(access: ConnectionConfig) -> list[Finding]:
-    """Test read access by listing resources. Write access is known only if PostHog reports the key's scopes."""
+    """Check that the API key can read each resource, and then that it may write to them."""
     for resource, scope in WRITE_SCOPE_BY_RESOURCE.items():
         try:
             entries = paginate(access, f"{project_path(access)}/{resource}/", {}, f"The list of {resource}")
@@ -54,7 +54,11 @@ def _check_write_scopes(access: ConnectionConfig) -> list[Finding]:
             return [Finding("warning", message, scope)]
         except ProviderError as error:
             return [Finding.from_error(error, scope)]
+    return _report_key_scopes(access)
 
+
+def _report_key_scopes(access: ConnectionConfig) -> list[Finding]:
+    """Return a finding for each write scope that the API key needs, if PostHog reports the key's scopes."""
     scopes = _fetch_key_scopes(access)
     if scopes is None:
         return [Finding("ok", UNKNOWN_SCOPES_MESSAGE, ANNOTATION_SCOPE)]
