@@ -151,28 +151,34 @@ def build_status(
 
 
 def _list_updates(incident: Incident, *, public: bool, anonymous: bool) -> list[Update]:
-    """Return the updates for the incident's status page, oldest first. `public` omits stakeholder updates.
-
-    After a merge, the duplicate shows the surviving incident's later updates, and the survivor shows the duplicate's.
-    """
-    is_own = Q(incident=incident)
-    # A duplicate's resolution must not suggest that the survivor is resolved.
-    is_progress_update = ~Q(phase=IncidentState.RESOLVED)
+    """Return the updates for the incident's status page, oldest first. `public` omits stakeholder updates."""
     if incident.merged_into_id:
-        is_from_survivor = Q(incident=incident.merged_into_id, created_at__gte=incident.merged_at)
-        condition = (is_own & is_progress_update) | is_from_survivor
+        condition = _match_updates_of_duplicate(incident)
     else:
-        # A merge must not widen access. A duplicate's non-public updates are shown only to signed-in readers, and only
-        # if both incidents are in the same environment.
-        was_readable = Q(audience=Visibility.PUBLIC)
-        if not anonymous:
-            was_readable |= Q(incident__environment=incident.environment_id)
-        is_inherited = was_readable & is_progress_update
-        condition = build_incident_filter(incident.pk) & (is_own | is_inherited)
+        condition = _match_own_and_inherited_updates(incident, anonymous=anonymous)
     audiences = [Visibility.PUBLIC] if public else [Visibility.PUBLIC, Visibility.STAKEHOLDER]
     return list(
         Update.objects.filter(condition, audience__in=audiences).select_related("author").order_by("created_at")
     )
+
+
+def _match_updates_of_duplicate(duplicate: Incident) -> Q:
+    """Match a merged incident's own updates, and the later ones of the incident that it was merged into."""
+    # Its own "resolved" update would wrongly suggest that the surviving incident is resolved.
+    is_own_progress = Q(incident=duplicate) & ~Q(phase=IncidentState.RESOLVED)
+    is_from_survivor = Q(incident=duplicate.merged_into_id, created_at__gte=duplicate.merged_at)
+    return is_own_progress | is_from_survivor
+
+
+def _match_own_and_inherited_updates(incident: Incident, *, anonymous: bool) -> Q:
+    """Match the incident's updates, and the updates of its merged duplicates that the reader may see."""
+    # A merge must not widen access: non-public updates need a signed-in reader and the same environment.
+    is_readable = Q(audience=Visibility.PUBLIC)
+    if not anonymous:
+        is_readable |= Q(incident__environment=incident.environment_id)
+    is_inherited = is_readable & ~Q(phase=IncidentState.RESOLVED)  # a duplicate's resolution does not apply here
+    in_incident_or_duplicates = build_incident_filter(incident.pk)
+    return in_incident_or_duplicates & (Q(incident=incident) | is_inherited)
 
 
 def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[TimelineEntry]:
@@ -248,18 +254,15 @@ def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list
 def _list_impacts(
     incident: Incident, phase_starts: dict[str, datetime], now: datetime, *, is_primary_healthy: bool
 ) -> list[ServiceImpact]:
-    """Return the status page's impact bar for each affected environment.
-
-    `is_primary_healthy` says whether the incident's primary environment currently measures healthy. If so, and no other
-    environment is affected, it is shown as recovering even though the rollback is still running.
-    """
+    """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
     affected_components = affected.list_component_marks(incident)
+    # If the only affected environment already measures healthy, show it as recovering before the rollback ends.
     is_recovering = incident.state == IncidentState.ROLLING_BACK and is_primary_healthy
     if is_recovering and len(statuses) == 1:
-        [only_status] = statuses
-        if not only_status.is_mitigated:
-            statuses = [replace(only_status, state=RECOVERING)]
+        [primary_status] = statuses
+        if not primary_status.is_mitigated:
+            statuses = [replace(primary_status, state=RECOVERING)]
 
     environment_counts = Counter(status.environment.service_id for status in statuses)
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now

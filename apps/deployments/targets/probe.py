@@ -54,7 +54,7 @@ def probe_due_environments() -> int:
 
 
 def _probe_environments(environments: Sequence[Environment]) -> None:
-    """Request the reports concurrently and store each. Environments that share a connection share one request."""
+    """Fetch the hosting providers' reports concurrently, once per connection, and store them for each environment."""
     reports_by_connection: dict[UUID | None, Future[HostReport | None]] = {}
 
     def request_report(environment: Environment) -> Environment:
@@ -69,6 +69,7 @@ def _probe_environments(environments: Sequence[Environment]) -> None:
             _store_results(environment, host_report)
         sync_variables(environment)
 
+    # `process_each` isolates errors, and returns only the results of the calls that succeeded.
     with ThreadPoolExecutor(poll_schedule.MAX_CONCURRENT_POLLS, thread_name_prefix="hosts") as executor:
         requested = process_each(environments, request_report, lease=PROBE_INTERVAL)
     process_each(requested, store_report, lease=PROBE_INTERVAL)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import lru_cache
 
 from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.error import MarkedYAMLError, StreamMark, YAMLError
 from ruamel.yaml.events import (
     AliasEvent,
     DocumentStartEvent,
@@ -78,11 +78,11 @@ def _parse_with_space_fallback(text: str) -> Node:
     """Parse the text as is, and retry with ASCII spaces if Unicode spaces broke its structure."""
     if not pasted.UNICODE_SPACE_RE.search(text):
         return _parse_document(text)
-    try:
+    with suppress(InvalidPlaybookError):
         root = _parse_document(text)
-    except InvalidPlaybookError:
-        return _parse_document(pasted.normalise_spaces(text))
-    return _parse_document(pasted.normalise_spaces(text)) if _is_broken_by_spaces(root) else root
+        if not _is_broken_by_spaces(root):
+            return root
+    return _parse_document(pasted.normalise_spaces(text))
 
 
 def _parse_document(text: str) -> Node:
@@ -140,24 +140,34 @@ def _describe_syntax_error(error: MarkedYAMLError, text: str) -> Problem:
     is_line_start_or_eof = not character or not line_prefix.strip()
 
     # The scanner can fail several lines after the faulty token began. Its `context_mark` is where that token starts.
-    token_start = error.context_mark if isinstance(error, ScannerError) else None
-    multiline_start = token_start if token_start and token_start.line < mark.line else None
+    token_mark = error.context_mark if isinstance(error, ScannerError) else None
     if character == "\t":
-        message = "YAML does not allow a tab here. Replace it with spaces."
-    elif multiline_start and text[multiline_start.index] in "\"'":
-        if is_line_start_or_eof:  # a mid-line error, such as an invalid escape, keeps the parser's message
-            mark = multiline_start
-            message = "Invalid YAML: the quote that opens on this line is never closed."
-    elif multiline_start and text[multiline_start.index] not in "|>":  # | and > blocks are meant to span lines
-        mark = multiline_start
-        message = "Invalid YAML: this line needs a colon and a space after its name, or more indentation."
-    elif is_line_start_or_eof:
-        message += " Check this line's indentation, and that the quotes and brackets above it are closed."
-    elif character == ":":
-        message += " If the colon is part of a value, quote the value. Otherwise, check this line and the one above."
-    else:
-        message += " Check that quotes and brackets are balanced, and quote a value that starts with punctuation."
-    return Problem(message, line=mark.line + 1, column=mark.column + 1)
+        return _build_problem("YAML does not allow a tab here. Replace it with spaces.", mark)
+    if token_mark and token_mark.line < mark.line:
+        opener = text[token_mark.index]
+        if opener in "\"'":
+            if not is_line_start_or_eof:  # an error inside the string, such as an invalid escape
+                return _build_problem(message, mark)
+            return _build_problem("Invalid YAML: the quote that opens on this line is never closed.", token_mark)
+        if opener not in "|>":  # | and > blocks are meant to span lines
+            return _build_problem(
+                "Invalid YAML: this line needs a colon and a space after its name, or more indentation.", token_mark
+            )
+    hint = _suggest_fix(character, is_line_start_or_eof=is_line_start_or_eof)
+    return _build_problem(f"{message} {hint}", mark)
+
+
+def _suggest_fix(character: str, *, is_line_start_or_eof: bool) -> str:
+    """Return advice for a YAML syntax error at `character`."""
+    if is_line_start_or_eof:
+        return "Check this line's indentation, and that the quotes and brackets above it are closed."
+    if character == ":":
+        return "If the colon is part of a value, quote the value. Otherwise, check this line and the one above."
+    return "Check that quotes and brackets are balanced, and quote a value that starts with punctuation."
+
+
+def _build_problem(message: str, mark: StreamMark) -> Problem:
+    return Problem(message, line=mark.line + 1, column=mark.column + 1)  # marks are 0-based
 
 
 def _locate_error(error: Exception, text: str) -> SourcePosition:

@@ -49,7 +49,7 @@ def is_portal_url_accepted() -> bool:
 def list_steps(token: str, kind: JobKind | None, *, is_reinstall: bool) -> list[InstallStep]:
     """Return the installation steps, with an example target of this kind. They never overwrite configuration files."""
     kind = kind or JobKind.COMPOSE
-    table = EXAMPLE_TABLES.get(kind, EXAMPLE_TABLES[JobKind.COMPOSE])
+    example_config = EXAMPLE_TABLES.get(kind, EXAMPLE_TABLES[JobKind.COMPOSE])
     unit = (settings.BASE_DIR / "pipelines" / "runner" / f"{SERVICE}.service").read_text().strip()
     # Enable the unit's example setting. Its "-" prefix tells systemd that the directory need not exist.
     unit = unit.replace("#ReadWritePaths=", "ReadWritePaths=-")
@@ -58,7 +58,7 @@ def list_steps(token: str, kind: JobKind | None, *, is_reinstall: bool) -> list[
         _build_enrolment_step(token, needs_docker=kind == JobKind.COMPOSE, is_reinstall=is_reinstall),
         InstallStep(
             "Declare what the runner may do",
-            f"sudo install -d /etc/rollback-portal\n{_format_file_creation(CONFIG_PATH, table)}",
+            f"sudo install -d /etc/rollback-portal\n{_format_file_creation(CONFIG_PATH, example_config)}",
             "Adapt this example first. The runner does only what this file allows, and the portal cannot change it.",
         ),
         InstallStep(

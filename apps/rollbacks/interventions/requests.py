@@ -141,10 +141,9 @@ def _was_never_processed(attempt: Attempt) -> bool:
     """
     if attempt.is_partial:
         return False
-    # A fixable cause is a problem with credentials, permissions or a quota.
-    turned_away = causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS
     if attempt.state == AttemptState.REJECTED:
-        return turned_away
+        # A fixable cause is a problem with credentials, permissions or a quota.
+        return causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS
     return attempt.state == AttemptState.NOT_SENT
 
 

@@ -41,11 +41,18 @@ def identify_database(url: str, *, user: str = "") -> Account | None:
     if not user:
         user = unquote(parts.username or options.get("user", ""))
     host = (parts.hostname or "").rstrip(".").lower()
-    if supabase_match := SUPABASE_HOST_RE.fullmatch(host):
-        return Account.from_names("supabase", project=supabase_match["project"])
-    if SUPABASE_POOLER_HOST_RE.fullmatch(host) and "." in user:
-        _role, _, project = user.rpartition(".")  # Supabase's shared pooler takes the user as ROLE.PROJECT
-        return Account.from_names("supabase", project=project)
+    if supabase_account := _identify_supabase_project(host, user):
+        return supabase_account
     name_in_path = unquote(parts.path.strip("/"))
     database_name = options.get("dbname") or name_in_path or user  # libpq defaults to the user's name
     return Account.from_names("database", database=f"{engine}://{server}/{database_name}")
+
+
+def _identify_supabase_project(host: str, user: str) -> Account | None:
+    """Return the Supabase project behind a direct or pooled connection, or None for any other host."""
+    if match := SUPABASE_HOST_RE.fullmatch(host):
+        return Account.from_names("supabase", project=match["project"])
+    if SUPABASE_POOLER_HOST_RE.fullmatch(host) and "." in user:
+        _role, _, project = user.rpartition(".")  # the shared pooler takes the user as ROLE.PROJECT
+        return Account.from_names("supabase", project=project)
+    return None
