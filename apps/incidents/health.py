@@ -83,7 +83,7 @@ class Health:
         return "; ".join(measurement.summary or measurement.text for measurement in self._list_reported())
 
     def _list_reported(self) -> list[Measurement]:
-        """Return one breach per metric or, if there are none, a single fresh measurement."""
+        """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""
         candidates = self.breaches or self.fresh
         # The synthetic check's measurement has priority. It is the one that has a summary.
         synthetic_first = sorted(candidates, key=lambda measurement: 0 if measurement.summary else 1)

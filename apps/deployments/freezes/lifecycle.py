@@ -33,7 +33,7 @@ def freeze(
 ) -> Freeze:
     """Freeze rollbacks or deployments in an environment, a service, the organisation or all organisations.
 
-    Takes effect immediately. Raises ForbiddenError or InvalidInputError.
+    `stops` is "rollbacks" or "deployments". Takes effect immediately. Raises ForbiddenError or InvalidInputError.
     """
     _validate_scope(stops, scope, service, environment)
     subject_by_scope = {"environment": environment, "service": service}
@@ -91,7 +91,10 @@ def _create_freeze(
     environment: Environment | None = None,
     group_id: UUID | None = None,
 ) -> Freeze:
-    """Save a freeze in one organisation, set the kill switches in its scope and write the audit event."""
+    """Save a freeze in one organisation and write the audit event.
+
+    `stops` is "rollbacks" or "deployments". A rollback freeze also sets the kill switch of each environment in scope.
+    """
     lock_organisation(organisation.pk)
     new_freeze = Freeze(
         organisation=organisation,

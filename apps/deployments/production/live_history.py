@@ -128,11 +128,12 @@ def _map_predecessors(activations: list[Activation]) -> dict[Deployment, Deploym
     A redeployment of an earlier build maps to the most recent deployment of that build instead.
     """
     predecessors: dict[Deployment, Deployment | None] = {}
-    previous = None
+    previously_live = None
     for activation in activations:
         deployment = activation.deployment
         if deployment not in predecessors:
-            originals = (earlier for earlier in reversed(predecessors) if has_same_artefact(earlier, deployment))
-            predecessors[deployment] = next(originals, previous)
-        previous = deployment
+            seen_newest_first = reversed(predecessors)
+            same_builds = (earlier for earlier in seen_newest_first if has_same_artefact(earlier, deployment))
+            predecessors[deployment] = next(same_builds, previously_live)
+        previously_live = deployment
     return predecessors

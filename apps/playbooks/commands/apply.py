@@ -44,7 +44,7 @@ def apply_offer(name: str, markdown: str, offer: Offer) -> list[dict[str, Any]]:
     steps = automated_steps
     if offer.step_counts:  # the offer replaces individual commands, not the whole text
         texts = cut_out(markdown, script.commands, script.invocations, offer.step_counts)
-        # An instruction that appears only in the name must not be lost, so it moves into the first text.
+        # A name such as “Drain traffic then roll back” holds an instruction. Keep it, unless the text repeats it.
         name_has_instruction = not can_reuse_name or " then " in name.lower()
         if name_has_instruction and not _repeats_text(name, markdown):
             texts[0] = f"{strip_caption(name)}\n\n{texts[0]}".strip()
@@ -65,7 +65,7 @@ def remove_covered(covered: CoveredStep) -> list[dict[str, Any]]:
     step_counts = dict.fromkeys(covered.indexes, 0)
     [text] = cut_out(script.markdown, script.commands, script.invocations, step_counts)
     if not text and not _repeats_text(covered.step.name, script.markdown):
-        # The name may have an instruction of its own.
+        # No text remains, but the step's name says something that the text did not, so keep that.
         text = strip_caption(covered.step.name)
     return [_build_manual_step(covered.step.name, "continued", text)] if text else []
 

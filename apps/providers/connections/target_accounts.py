@@ -22,7 +22,7 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
     Names that only the provider knows, such as a project's ID or name, come from the latest check.
     """
     provider = registry.get_provider(connection.provider)
-    access = credentials.build_config(connection, {})
+    access = credentials.build_config(connection, {})  # most providers name the account without credentials
     if provider.account_in_credentials:
         # Credentials that cannot be decrypted cannot be used for actions either.
         with suppress(credentials.DecryptionError, credentials.EncryptionKeysError):
@@ -36,9 +36,14 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
         return (Account.from_names(WILDCARD_KIND, connection.base_url or provider.default_base_url),)
     if not accounts:
         return ()
+    return _add_discovered_names(accounts, connection)
 
-    # The first account is the primary one. Any other whose kind is "<primary kind> ..." is an alias for it.
-    # Add the identifiers that the last connection check discovered to the primary account and its aliases.
+
+def _add_discovered_names(accounts: list[Account], connection: Connection) -> tuple[Account, ...]:
+    """Add the identifiers from the last connection check to the first (primary) account and its aliases.
+
+    An alias is another account whose kind starts with the primary's kind and a space.
+    """
     primary, *others = accounts
     alias_prefix = f"{primary.kind} "
     for names in list_names(connection.findings):

@@ -88,7 +88,7 @@ def _check_availability(context: CheckContext, target: Target) -> CheckResult | 
         cause = f"target_not_downloaded:{context.environment.pk}"
         return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, Fix(instruction, url))
     is_available, reason = candidates.check_availability(target.deployment, host_report)
-    if is_available is None:
+    if is_available is None:  # the host's report neither confirms nor rules it out
         message = f"Could not check whether {version} is still available. {reason}"
         return _build_problem(context, ReadinessState.UNKNOWN, "target_stale", message, NEWER_TARGET_INSTRUCTION)
     return None

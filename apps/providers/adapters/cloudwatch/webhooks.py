@@ -51,6 +51,7 @@ class CloudWatchWebhookScheme(TokenWebhookScheme):
                 "topic": payload.get("TopicArn"),
                 "token": payload.get("Token"),
             }
+        # SNS wraps the alarm in a notification. The alarm itself is in EventBridge's or CloudWatch's own format.
         message = _unwrap(payload.get("Message")) if message_type == "Notification" else payload
         alert = _parse_event(message) if dig(message, "detail-type") == ALARM_EVENT_TYPE else _parse_alarm(message)
         return {"event": alert.labels["alarm_state"], "alerts": [alert]}

@@ -72,7 +72,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
             f"The last {len(build_values)} builds all use the current value of {label}. {MANUAL_RESTORE_MESSAGE}"
         )
 
-    source, previous_value = differing_builds[0]  # the newest
+    source, previous_value = differing_builds[0]  # the builds are ordered newest first
     if previous_value is None:
         raise ManualRestoreRequiredError(
             f"{label} has no previous value because {_describe_build(source)} was built without "
@@ -87,6 +87,8 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     if variable and variable.changed_at:
         text += f" Last changed: {variable.changed_at:%Y-%m-%d %H:%M} UTC."
     notes = [("ok", text)]
+
+    # If the value changed more than once, the most recent previous value may not be the one that the user wants.
     builds_with_older_value = [build for build, value in differing_builds if value != previous_value]
     if builds_with_older_value:
         older_build = _describe_build(builds_with_older_value[0])
@@ -102,6 +104,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """Observe whether the production variable has the value that the deployment was built with."""
     name = call.parameters["variable"]
     source = call.parameters.get("deployment")
+    # A sensitive variable cannot be compared, but one that this step created is known to have the right value.
     recreated = _find_recreated_variable(access, name, attempt) if attempt else None
     if recreated:
         text = (
@@ -112,22 +115,26 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 
     comparison = _compare_variable(access, call)
     identity = _build_identity(comparison.variable)
-    # Readings hold fingerprints of the target and current values, never the values themselves.
-    fingerprint_key = require_credential(access, "token", "Vercel").encode()
-    readings = {"wanted": compute_fingerprint(fingerprint_key, name, comparison.target_value)}
-    if comparison.current_value is not None:
-        readings["now"] = compute_fingerprint(fingerprint_key, name, comparison.current_value)
-
+    readings = _fingerprint_values(access, name, comparison)
     if comparison.current_value == comparison.target_value:
         text = f"{sanitise_text(name)} matches the value in {source}."
         return Observation(ObservedState.DESIRED, text, identity, readings, datetime.now(UTC))
     if comparison.current_value is None:
         text = f"{sanitise_text(name)} is not set in production, but was set in {source}."
         return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
-    # To undo the step, `inverse` needs a deployment that has the current value.
+    # Record a deployment that has the current value, so that undoing the step can read it from there.
     readings[SAME_AS_READING] = _find_live_with_value(access, name, comparison.current_value)
     text = _describe_difference(name, str(source), comparison.variable)
     return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
+
+
+def _fingerprint_values(access: ConnectionConfig, name: str, comparison: VariableComparison) -> dict[str, str]:
+    """Return keyed hashes of the target ("wanted") and current ("now") values, which are too secret to store."""
+    key = require_credential(access, "token", "Vercel").encode()
+    fingerprints = {"wanted": compute_fingerprint(key, name, comparison.target_value)}
+    if comparison.current_value is not None:
+        fingerprints["now"] = compute_fingerprint(key, name, comparison.current_value)
+    return fingerprints
 
 
 def _build_identity(variable: ProjectVariable | None) -> dict[str, str]:
@@ -172,7 +179,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             "value": comparison.target_value,
             "type": variable_type,
             "target": [PRODUCTION],
-            "comment": _build_comment(attempt),
+            "comment": _build_comment(attempt),  # identifies the variable later as created by this step
         }
         response = API.mutate(access, attempt, "POST", f"/v10/{env_path}", client.get_team_query(access), body=body)
 
@@ -248,7 +255,8 @@ def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableCom
     current_value = _fetch_current_value(access, variable)
     if variable and current_value is None:
         raise ProviderError(f"This token cannot read the value of {sanitise_text(name)}.")
-    if not target_value and current_value != target_value:  # a formerly sensitive variable also reads as empty
+    # Do not overwrite a value with an empty one, because a formerly sensitive variable also reads as empty.
+    if not target_value and current_value != target_value:
         raise ManualRestoreRequiredError(
             f"Vercel returned no value of {sanitise_text(name)} for {source}. The variable was sensitive or "
             f"empty in that build. {MANUAL_RESTORE_MESSAGE}"

@@ -47,6 +47,7 @@ class Controllers:
 
     def build_pin(self, reference: str) -> ProductionPin | None:
         """Report production as pinned to `reference` if this connection keeps a controller suspended, else None."""
+        # A hold is a workload's claim to keep a controller suspended. `own_holds` are this connection's.
         titles = [target.title for target in self.targets if target.is_suspended_by_portal and target.own_holds]
         reason = f"Suspended until you hand control back to Git: {', '.join(titles)}."
         return ProductionPin(reference, None, reason, suspends_gitops=True) if titles else None
@@ -63,9 +64,8 @@ class Controllers:
         else:
             self._add_application(template_owner.body, holder)
 
-    def add_helm_release(self, release: WorkloadRef, objects: Sequence[manifests.Resource]) -> None:
-        """Add the GitOps controllers that manage a Helm release with these manifests. Raises ProviderError."""
-        holder = get_holder(release)
+    def _load_release_workloads(self, release: WorkloadRef, objects: Sequence[manifests.Resource]) -> None:
+        """Read the workloads that a Helm release's manifests name from the cluster, and add those that exist."""
         unique_refs = dict.fromkeys(manifests.get_workload_refs(objects, release))
         for ref in unique_refs:
             try:
@@ -74,13 +74,17 @@ class Controllers:
             except AccessDeniedError as error:
                 self.warnings.append(f"Could not determine what manages {ref}: {error}")
 
+    def add_helm_release(self, release: WorkloadRef, objects: Sequence[manifests.Resource]) -> None:
+        """Add the GitOps controllers that manage a Helm release with these manifests. Raises ProviderError."""
+        holder = get_holder(release)  # the name under which this release keeps a controller suspended
+        self._load_release_workloads(release, objects)
         for workload in self.workloads:
             self._warn_about_operator(workload)
             if flux.get_owner(workload.body, flux.KUSTOMIZATION, release.namespace):
                 # A Kustomization is not suspended for a Helm rollback, so only warn about it.
                 self.warnings += [text for _, text in get_revert_warnings(self.access, workload)]
             else:
-                self._add_application(workload.body, holder)
+                self._add_application(workload.body, holder)  # its Argo CD Application, if it has one
 
         # The first object that names a Flux HelmRelease identifies the owner of the whole release.
         workload_bodies = [workload.body for workload in self.workloads]
@@ -106,7 +110,10 @@ class Controllers:
             self._add_parents(target, holder)
 
     def _add_application(self, resource: dict[str, object], holder: str, depth: int = 0) -> None:
-        """Add the Argo CD Application that tracks `resource`, and its parents. `depth` is above 0 for a parent."""
+        """Add the Argo CD Application that tracks `resource`, and the parents that manage that Application.
+
+        `holder` names the workload that needs them suspended. `depth` is 0 if `resource` is that workload itself.
+        """
         name = argo_cd.get_tracking_name(resource)
         if not name:
             return
@@ -118,7 +125,8 @@ class Controllers:
                 self.unreachable.append(controller)
             return
 
-        if depth > 0:
+        is_parent = depth > 0
+        if is_parent:
             existing = self._targets.get(application.key)
             if existing and holder in existing.holders:
                 return  # avoids a cycle: a root Application often manages itself
@@ -134,7 +142,8 @@ class Controllers:
         """Add the controller that manages `child` itself, and would undo its suspension by reapplying it from Git."""
         if not self.include_parents or child.depth >= MAX_PARENT_DEPTH:
             return
-        if not child.is_active and not child.saved_setting:  # suspended outside the portal
+        # The portal saves the original setting when it suspends a controller, so without one, someone else did.
+        if not child.is_active and not child.saved_setting:
             return
         if owner := _get_flux_owner(child.body):
             self._add(flux.ExcludedParent(child.path, child.body, depth=child.depth + 1, owner=owner), holder)
@@ -148,7 +157,7 @@ class Controllers:
         """
         existing = self._targets.get(target.key)
         if existing is None:
-            existing = replace(target, managed=())  # the merge below adds the managed objects
+            existing = replace(target, managed=())  # start empty, so that the merge below adds its objects only once
         is_new_holder = holder not in existing.holders
         self._targets[target.key] = replace(
             existing,
