@@ -74,8 +74,8 @@ def post_update(
 @transaction.atomic
 def record_overdue(incident: Incident) -> bool:
     """Record one event when the incident's next update is overdue. Return True if it was recorded now."""
-    unlocked = Incident.objects.select_for_update(no_key=True, skip_locked=True)
-    locked_incident = unlocked.filter(pk=incident.pk, next_update_at__lt=Now()).first()
+    incidents = Incident.objects.select_for_update(no_key=True, skip_locked=True)
+    locked_incident = incidents.filter(pk=incident.pk, next_update_at__lt=Now()).first()
     if locked_incident is None or locked_incident.next_update_at is None:
         return False
     overdue_events = Event.objects.filter(

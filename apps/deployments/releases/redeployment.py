@@ -94,15 +94,15 @@ def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
 
 def get_pin_block_reason(environment: Environment, version: str, commit: str = "") -> str:
     """Return why `version` is blocked after a rollback and what is needed, or "" if it may be deployed."""
-    pin = get_active_pin(environment)
+    pin = get_active_pin(environment)  # blocks every release but `pin.deployment`
     if pin is None or identity.is_release(pin.deployment, version, commit):
         return ""
     version_requests = _list_covering_requests(pin, environment, version, commit)
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
         return ""
 
-    # A pin without a rollback exists when the hosting provider itself holds new releases back (`pin.holds`).
-    change = "pinned" if pin.holds and pin.rollback_id is None else "rolled back"
+    is_held_by_provider_only = pin.holds and pin.rollback_id is None  # the provider blocks releases, with no portal run
+    change = "pinned" if is_held_by_provider_only else "rolled back"
     reason = (
         f"{environment} was {change} to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
         f"Deploying {parse_name(version)} requires another user to approve the root cause and added tests"
@@ -126,10 +126,8 @@ def list_blocking_rollbacks(
 ) -> list[Verdict]:
     """Return the past rollbacks among `verdicts` that still block deploying the release to this environment.
 
-    All of them do, unless a rollback has pinned the environment to a release and one of these exceptions applies:
-
-    - Redeploying this release was approved. Only rollbacks in other environments since that request still block.
-    - This is the pinned release itself. Rollbacks in this environment normally do not block it.
+    All of them do, unless a rollback has pinned the environment and this release is either approved for redeployment or
+    is the pinned release itself.
     """
     rollbacks = [verdict for verdict in verdicts if verdict.kind == ROLLED_BACK]
     pin = get_active_pin(environment) if rollbacks else None
@@ -138,24 +136,24 @@ def list_blocking_rollbacks(
 
     requests = _list_covering_requests(pin, environment, version, commit)
     approved = next((request for request in requests if request.state == ApprovalState.GRANTED), None)
-    if approved is None and not identity.is_release(pin.deployment, version, commit):
-        return rollbacks
+    if approved:
+        # The approval does not cover later rollbacks in other environments.
+        elsewhere = [verdict for verdict in rollbacks if verdict.environment != environment]
+        return [
+            verdict for verdict in elsewhere if (verdict.deployment.rolled_back_at or pin.since) > approved.requested_at
+        ]
+    if identity.is_release(pin.deployment, version, commit):
+        return [verdict for verdict in rollbacks if _blocks_pinned_release(verdict, pin, environment)]
+    return rollbacks
 
-    blocking = []
-    for verdict in rollbacks:
-        is_elsewhere = verdict.environment != environment
-        if approved:
-            rolled_back_at = verdict.deployment.rolled_back_at or pin.since
-            is_blocking = is_elsewhere and rolled_back_at > approved.requested_at
-        elif is_elsewhere:
-            is_blocking = True
-        else:
-            # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.
-            is_other_release = verdict.deployment.release_id != pin.deployment.release_id
-            is_blocking = identity.is_build_rollback(verdict) and is_other_release
-        if is_blocking:
-            blocking.append(verdict)
-    return blocking
+
+def _blocks_pinned_release(past_rollback: Verdict, pin: Pin, environment: Environment) -> bool:
+    """Return True if a past rollback blocks even the version that the environment is pinned to."""
+    if past_rollback.environment != environment:
+        return True
+    # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.
+    is_other_release = past_rollback.deployment.release_id != pin.deployment.release_id
+    return identity.is_build_rollback(past_rollback) and is_other_release
 
 
 def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mapping[str, str]]]:
@@ -167,6 +165,7 @@ def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mappi
 
 
 def list_root_causes(rollback_ids: Iterable[UUID]) -> list[Mapping[str, str]]:
+    # A rollback leaves a pin, which blocks deployments. The root cause is part of the request to deploy despite it.
     """Return the `root_cause` and `evidence` submitted after these rollbacks, oldest first."""
     pin_ids = [str(pin_id) for pin_id in Pin.objects.filter(rollback_id__in=rollback_ids).values_list("pk", flat=True)]
     pin_requests = ApprovalRequest.objects.filter(
@@ -180,19 +179,13 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: what broke, how it was fixed, and the effect of approving."""
     content = get_verified_content(approval_request) or {}
     pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
-    # List why the version is blocked (rolled back or known bad). Approvers may lack access to other environments,
-    # so those are not named.
-    visibility = Visibility(environments=frozenset({pin.environment_id}))
-    resolution = identity.resolve_for(pin.environment, parse_name(content.get("version", "")))
-    verdicts = identity.find_verdicts(pin.environment, resolution)
-    descriptions = [verdict.redact(visibility).describe() for verdict in verdicts]
-
+    block_reasons = _list_block_reasons(pin, content.get("version", ""))
     facts = [
         Fact("Version", content.get("version", "")),
         Fact("Rolled back to", f"{pin.deployment.version} in {pin.environment}"),
     ]
-    if descriptions:
-        status = "; ".join(dict.fromkeys(descriptions))  # without duplicates
+    if block_reasons:
+        status = "; ".join(dict.fromkeys(block_reasons))  # without duplicates
         facts.append(Fact("Release status", f"{capfirst(status)}."))
     return [
         *facts,
@@ -200,6 +193,15 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         Fact("Changes and tests", content.get("evidence", "")),
         Fact("Effect of approval", f"This version passes the deploy gate. {_describe_activation(pin)}"),
     ]
+
+
+def _list_block_reasons(pin: Pin, version: str) -> list[str]:
+    """Describe where the version was rolled back or marked as bad."""
+    # Approvers may lack access to other environments, so those are not named.
+    visibility = Visibility(environments=frozenset({pin.environment_id}))
+    resolved_version = identity.resolve_for(pin.environment, parse_name(version))
+    verdicts = identity.find_verdicts(pin.environment, resolved_version)
+    return [verdict.redact(visibility).describe() for verdict in verdicts]
 
 
 def _describe_activation(pin: Pin) -> str:
@@ -222,7 +224,13 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
         raise ApplicationError(
             f"{environment} is not blocked by a rollback, so no approval is needed.", code="not_pinned"
         )
+    _require_unambiguous_version(environment, version)
+    _reject_duplicate_request(pin, environment, version)
+    return pin
 
+
+def _require_unambiguous_version(environment: Environment, version: str) -> None:
+    """Raise an error if the version is a short hash of several commits, or a label of several releases."""
     name = parse_name(version)
     # Passing the version as `commit` also recognises an all-digit hash, which `parse_name` does not.
     commit_hash = get_commit_hash(version="", commit=version) or name.commit_hash
@@ -234,6 +242,10 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
             code="ambiguous_version",
         )
 
+
+def _reject_duplicate_request(pin: Pin, environment: Environment, version: str) -> None:
+    """Raise ApplicationError if an open or granted redeployment request already covers the version."""
+    name = parse_name(version)
     for approval_request in list_pin_requests(pin):
         is_active = approval_request.state in {ApprovalState.OPEN, ApprovalState.GRANTED}
         if is_active and covers(approval_request, environment.service_id, name):
@@ -244,7 +256,6 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
                 code="already_asked",
                 approval=str(approval_request.pk),
             )
-    return pin
 
 
 def _list_covering_requests(pin: Pin, environment: Environment, version: str, commit: str) -> list[ApprovalRequest]:

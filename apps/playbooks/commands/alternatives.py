@@ -28,25 +28,25 @@ def list_branches(lines: Sequence[str]) -> list[Branch]:
     """
     branches: list[Branch] = []
     branch = Branch(group=0, start=0)
-    option: Branch | None = None  # the branch of the code block's latest `# Option` comment
+    latest_option: Branch | None = None  # the branch of the code block's latest `# Option` comment
     for number, (line, starts_paragraph) in enumerate(_iter_lines(lines)):
         option_comment = OPTION_COMMENT_RE.match(line)
         if FENCE_RE.fullmatch(line):
             branch = Branch(group=number, start=number)
-            option = None
+            latest_option = None
         elif option_comment:
             label = option_comment[1].lower()
-            if option is None or label in ("1", "a"):
+            if latest_option is None or label in ("1", "a"):
                 branch = Branch(group=number, start=number)
             else:
                 # Every line since the previous option belongs to it, whatever other comments came in between.
-                for earlier_number in range(option.start, number):
-                    branches[earlier_number] = option
-                branch = Branch(group=option.group, start=number)
-            option = branch
+                for earlier_number in range(latest_option.start, number):
+                    branches[earlier_number] = latest_option
+                branch = Branch(group=latest_option.group, start=number)
+            latest_option = branch
         elif OR_COMMENT_RE.match(line):
             branch = Branch(group=branch.group, start=number)
-        elif starts_paragraph:
+        elif starts_paragraph:  # the first line of any other comment
             branch = Branch(group=number, start=number)
         branches.append(branch)
     return branches

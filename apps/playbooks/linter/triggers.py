@@ -104,12 +104,9 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if two decision rules, here or in another playbook, give the same case different severities."""
-    playbooks = catalogue.context.playbooks or {}
-    peers = [peer for slug, peer in playbooks.items() if peer and slug != definition.slug]
     peer_rules = []
-    for peer in peers:
-        if services_overlap(definition.fits.services, peer.fits.services):
-            peer_rules += [(rule, peer) for rule in peer.decisions]
+    for peer in _list_overlapping_playbooks(definition, catalogue):
+        peer_rules += [(rule, peer) for rule in peer.decisions]
 
     for index, rule in enumerate(definition.decisions):
         earlier_rules = [(earlier_rule, definition) for earlier_rule in definition.decisions[:index]]
@@ -124,6 +121,13 @@ def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> It
             subject = [playbook.slug, other.issue, other.severity]
             yield warning("decisions_disagree", f"decisions[{index}]", message, advice, subject=subject)
             break  # report only the first conflict of each rule
+
+
+def _list_overlapping_playbooks(definition: Definition, catalogue: Catalogue) -> list[Definition]:
+    """Return the organisation's other playbooks that apply to any of this playbook's services."""
+    playbooks = catalogue.context.playbooks or {}
+    peers = [peer for slug, peer in playbooks.items() if peer and slug != definition.slug]
+    return [peer for peer in peers if services_overlap(definition.fits.services, peer.fits.services)]
 
 
 def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

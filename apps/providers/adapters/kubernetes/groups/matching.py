@@ -34,7 +34,14 @@ def match_revision(primary: Member, release: Revision, member: Member) -> Revisi
         return RevisionMatch(candidates[0])
     if candidates:
         return _choose_candidate(primary, release, member, candidates)
+    return _match_missing_revision(primary, release, member)
 
+
+def _match_missing_revision(primary: Member, release: Revision, member: Member) -> RevisionMatch:
+    """Handle a workload that has no revision for the primary workload's `release`.
+
+    Leave it as it is (a match without a revision), use an earlier revision, or refuse the rollback.
+    """
     label = describe_release(primary, release)
     if not follows_primary(primary, member):  # it has its own versions, like a cache or a database
         if not _has_changed_since(primary, release, member):
@@ -89,7 +96,7 @@ def find_release(primary: Member, member: Member, revision: Revision | None = No
 
 
 def follows_primary(primary: Member, member: Member) -> bool:
-    """Return True if the member is released with the primary, unlike a cache or a database with its own versions."""
+    """Return True if a workload (`member`) is released with its group's primary one, unlike a cache or a database."""
     has_same_tagging = bool(member.get_version()) == bool(primary.get_version())  # both are versioned, or neither is
     if shares_repository(primary, member) and has_same_tagging:
         return True
@@ -119,13 +126,12 @@ def _choose_candidate(
     primary: Member, release: Revision, member: Member, candidates: Sequence[Revision]
 ) -> RevisionMatch:
     """Choose among a workload's revisions that all have the release's version, and warn that this is a guess."""
-    # Siblings are the primary's own revisions with this version. If both workloads have equally many, they were
-    # probably deployed together, so pair them in order.
-    siblings = [other for other in primary.history if is_same_release(primary, release, primary, other)]
+    primary_candidates = [other for other in primary.history if is_same_release(primary, release, primary, other)]
     successor = _get_successor(primary, release)
     serving = [revision for revision in candidates if revision.ready]
-    if len(siblings) == len(candidates):
-        choice = candidates[siblings.index(release)]
+    if len(primary_candidates) == len(candidates):
+        # The primary workload has as many revisions with this version, so the two were probably deployed together.
+        choice = candidates[primary_candidates.index(release)]
         reason = f"by order of deployment alongside {primary}"
     elif release is primary.current and serving:
         choice = serving[0]
@@ -171,7 +177,7 @@ def _find_earlier_revision(primary: Member, release: Revision, member: Member) -
 
 
 def _has_changed_since(primary: Member, release: Revision, member: Member) -> bool:
-    """Return True if the member was updated after the primary's `release`, or if that is unknown."""
+    """Return True if a workload (`member`) was updated after the primary workload's `release`, or may have been."""
     if member.current is None:
         return True
     changed_at = get_creation_time(member.current)
