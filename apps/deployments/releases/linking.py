@@ -78,14 +78,30 @@ def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> boo
     existing = list(Release.objects.filter(Q(key__in=groups) | Q(pk__in=current_ids), service_id=service_id))
     releases = _choose_releases(organisation_id, service_id, groups, existing)
 
-    # Lock the deployments that move to another release. The pending ones are locked already.
+    pending_ids = {deployment.id for deployment in pending}
+    were_moved = _move_deployments(deployments, groups, releases, locked_ids=pending_ids)
+    if not were_moved:
+        return False
+    deployments.filter(pk__in=pending_ids).update(is_linked=True)
+    if unused := set(existing) - set(releases.values()):
+        Release.objects.filter(pk__in=[release.pk for release in unused], deployments=None).delete()
+    return True
+
+
+def _move_deployments(
+    deployments: QuerySet[Deployment], groups: Groups, releases: Mapping[str, Release], *, locked_ids: set[UUID]
+) -> bool:
+    """Save each release, and assign to it the deployments that `groups` has under the same key.
+
+    Return False, changing nothing, if a deployment cannot be locked. The caller has already locked `locked_ids`.
+    """
     moving_ids_by_key = {}
-    moving_ids: set[UUID] = set()
+    ids_to_lock: set[UUID] = set()
     for key, members in groups.items():
         moving_ids_by_key[key] = [member.id for member in members if member.release_id != releases[key].pk]
-        moving_ids.update(moving_ids_by_key[key])
-    pending_ids = {deployment.id for deployment in pending}
-    ids_to_lock = moving_ids - pending_ids
+        ids_to_lock.update(moving_ids_by_key[key])
+    ids_to_lock -= locked_ids
+    lockable = deployments.select_for_update(no_key=True, skip_locked=True)
     locked_rows = list(lockable.filter(pk__in=ids_to_lock).values_list("pk"))
     if len(locked_rows) < len(ids_to_lock):
         return False
@@ -93,9 +109,6 @@ def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> boo
     for key, release in releases.items():
         _save_release(release, get_release_fields(key, groups[key]))
         deployments.filter(pk__in=moving_ids_by_key[key]).update(release=release)
-    deployments.filter(pk__in=pending_ids).update(is_linked=True)
-    if unused := set(existing) - set(releases.values()):
-        Release.objects.filter(pk__in=[release.pk for release in unused], deployments=None).delete()
     return True
 
 

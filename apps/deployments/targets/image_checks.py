@@ -85,16 +85,16 @@ def store_images(deployments: Iterable[Deployment], host_report: HostReport) -> 
 
 
 def check_default_target(environment: Environment, host_report: HostReport, *, refresh: bool = False) -> None:
-    """Check the live release, and the eligible targets down to the first whose images are not missing.
+    """Check the images of the live release, then of each rollback target until one has no missing image.
 
     Results from the last minute are reused unless `refresh` is set. Call it outside a transaction.
     """
     lists_images = any(hosted.images for hosted in host_report.deployments.values())
-    has_no_images_at_host = not host_report.problem and not lists_images
-    # Continue if any images are stored, since they may have to be cleared: Docker Compose stops listing an image once
-    # it no longer needs to pull it.
-    if has_no_images_at_host and not environment.deployments.exclude(images=[]).exists():
-        return
+    if not host_report.problem and not lists_images:
+        # Stored images may still need clearing: Docker Compose stops listing an image that it no longer has to pull.
+        has_stored_images = environment.deployments.exclude(images=[]).exists()
+        if not has_stored_images:
+            return
 
     live = _fetch_live(environment)
     targets = list(filter_default_targets(environment.deployments.exclude(usable=False))[:MAX_RECENT_TARGETS])
@@ -218,8 +218,9 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
 def _save_image_results(deployment: Deployment, *, expires_at: datetime, now: datetime) -> None:
     """Save the deployment's image results, and schedule the next check if it is still a possible rollback target."""
     # `checked_at` stops advancing once a deployment is too old to be checked at the hosting provider.
-    is_no_longer_probed = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
-    is_monitored = deployment.usable is not False and not is_no_longer_probed
+    is_too_old = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
+    may_be_usable = deployment.usable is not False  # None means unknown
+    is_monitored = may_be_usable and not is_too_old
     deployment.next_image_check_at = max(expires_at, now + MIN_INTERVAL) if is_monitored else None
     # The row may have been merged, or its images replaced, in the meantime.
     unchanged = Deployment.objects.filter(pk=deployment.pk, images=deployment.images)
@@ -254,9 +255,9 @@ def _check_image(
 
 
 def _get_pulled_name(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> str:
-    """Return the image name that the host would pull to run the deployment.
+    """Return the image name that the hosting provider would pull to run the deployment.
 
-    Some hosts (`pins_digest`) roll back to the recorded digest instead of the tag. The live release uses the tag.
+    If `image.pins_digest` is set, a rollback pulls `name@digest`. The live release always uses the plain name.
     """
     if deployment == live or not image.pins_digest:
         return image.name

@@ -51,7 +51,7 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
         if stopped or step.agreement != StepApprovalState.NEEDED:
             return
         step.approval_request = _create_request(run, step, leased_run.planned_steps[position].spec)
-        step.agreement = StepApprovalState.ASKED
+        step.agreement = StepApprovalState.ASKED  # the step's approval is now pending
         update(step, ("agreement", "approval_request"))
         record_run_event(
             events.STEP_APPROVAL_REQUESTED,
@@ -59,7 +59,7 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
             by=SYSTEM,
             position=position,
             name=step.name,
-            question=str(step.approval_request.pk),
+            question=str(step.approval_request.pk),  # the event's stored key for the approval request
         )
 
 
@@ -158,7 +158,7 @@ def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalReques
         rule=requirement,
         due_minutes=requirement["due_minutes"],
         expires_minutes=requirement["expires_minutes"],
-        escalation_policy=requirement["ladder"],
+        escalation_policy=requirement["ladder"],  # "ladder", "right" and "because" are the stored plan's legacy keys
         required_permission=requirement["right"],
         incident=run.incident,
         environment=run.environment,
@@ -180,6 +180,7 @@ def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, e
     """Record that the step was not approved and escalate to an operator. Ignores outdated approval requests."""
     step = lock_requested_step(approval_request)
     rollback = step.rollback
+    # `agreement` is the step's approval state. ASKED means that a request is pending.
     is_current_request = step.agreement == StepApprovalState.ASKED and step.approval_request_id == approval_request.pk
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return

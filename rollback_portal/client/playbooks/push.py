@@ -63,16 +63,19 @@ def diff(portal: PortalClient, args: Namespace) -> Report:
             lines += entry["diff"].removesuffix("\n").split("\n")
 
     statuses = [entry["status"] for entry in entries]
-    if any(map(_is_invalid, entries)):
-        exit_code = EXIT_REJECTED
-    elif "conflict" in statuses:
-        exit_code = EXIT_CONFLICT
-    elif "created" in statuses or "updated" in statuses:
-        exit_code = EXIT_NEGATIVE  # as with diff(1), differences give a non-zero exit code
-    else:
-        exit_code = EXIT_OK
     summary = summarise(PLANNED_ACTIONS.get(status, status) for status in statuses)
-    return _build_report(file_set, {"files": entries}, lines, summary, exit_code)
+    return _build_report(file_set, {"files": entries}, lines, summary, _get_diff_exit_code(entries))
+
+
+def _get_diff_exit_code(entries: Sequence[FileEntry]) -> int:
+    statuses = [entry["status"] for entry in entries]
+    if any(map(_is_invalid, entries)):
+        return EXIT_REJECTED
+    if "conflict" in statuses:
+        return EXIT_CONFLICT
+    if "created" in statuses or "updated" in statuses:
+        return EXIT_NEGATIVE  # as with diff(1), differences give a non-zero exit code
+    return EXIT_OK
 
 
 def push(portal: PortalClient, args: Namespace) -> Report:

@@ -104,21 +104,7 @@ class AwsLambda(HostingProvider[Alias]):
             _, partition, _, _, account_id, *_ = access.settings.get("role_arn", "").split(":")
         except ValueError:  # no role ARN
             return (account,)
-        region = access.settings.get("region", "")
-        function_text = access.settings.get("function", "")
-        alias = access.settings.get("alias", "")
-
-        # Stored records have an ARN built from the raw function setting, which may itself be an ARN or end in a
-        # qualifier. List that spelling as well as the canonical ones, so that any of them matches.
-        arns = [f"arn:{partition}:lambda:{region}:{account_id}:function:{function_text}:{alias}"]
-        with suppress(ValueError):  # an invalid name cannot be used for requests either
-            function = parse_function_name(function_text)
-            function_region = function.region or region
-            function_account = function.account or account_id
-            qualifier = function.qualifier or alias
-            function_arn = f"arn:{partition}:lambda:{function_region}:{function_account}:function:{function.name}"
-            arns += [f"{function_arn}:{alias}", f"{function_arn}:{qualifier}"]
-        for arn in arns:
+        for arn in _list_alias_arns(access, partition, account_id):
             account = account.with_names({"id": arn})
         return (account,)
 
@@ -169,7 +155,7 @@ class AwsLambda(HostingProvider[Alias]):
             has_weights=len(serving) > 1,
             version_count=len(published),
         )
-        if not primary.isdecimal():  # $LATEST
+        if not primary.isdecimal():  # the alias points to $LATEST instead of a published version
             return HostState(releases, serving={}, desired="", resource=resource, problem=UNPUBLISHED_MESSAGE)
 
         concurrency = client.fetch_provisioned_concurrency(access)
@@ -180,13 +166,6 @@ class AwsLambda(HostingProvider[Alias]):
         primary_has_traffic = bool(serving[primary])
         # Until provisioned concurrency is allocated, Lambda keeps all traffic on the previous version.
         awaits_allocation = allocation_status != "READY" and not primary_has_traffic
-        versions_with_traffic = [version for version, percent in serving.items() if percent]
-        if awaits_allocation:
-            desired = primary
-        elif len(versions_with_traffic) == 1:
-            desired = versions_with_traffic[0]
-        else:
-            desired = ""  # the traffic is split, so no version is meant to get all of it
 
         # A failed allocation is a health problem if the version already serves, and otherwise a failed rollout.
         allocation_failure = _describe_allocation_failure(concurrency)
@@ -196,7 +175,7 @@ class AwsLambda(HostingProvider[Alias]):
         return HostState(
             releases,
             serving,
-            desired=desired,
+            desired=primary if awaits_allocation else _get_sole_version(serving),
             resource=replace(resource, has_provisioned_concurrency=concurrency is not None),
             is_rolling_out=allocation_status == "IN_PROGRESS" or configuration.get("State") == "Pending",
             failures={primary: allocation_failure} if allocation_failure and awaits_allocation else {},
@@ -285,6 +264,29 @@ def _get_shares(alias: Record) -> dict[str, float]:
     weights = dig(alias, "RoutingConfig", "AdditionalVersionWeights") or {}
     shares = {sanitise_text(version): 100 * float(weight) for version, weight in weights.items()}
     return {sanitise_text(alias["FunctionVersion"]): 100 - sum(shares.values()), **shares}
+
+
+def _list_alias_arns(access: ConnectionConfig, partition: str, account_id: str) -> list[str]:
+    """Return every spelling of the alias's ARN. The function setting may be a name, `name:qualifier` or an ARN."""
+    region = access.settings.get("region", "")
+    function_setting = access.settings.get("function", "")
+    alias = access.settings.get("alias", "")
+    # Stored records have an ARN built from the unparsed setting, and must still match.
+    arns = [f"arn:{partition}:lambda:{region}:{account_id}:function:{function_setting}:{alias}"]
+    with suppress(ValueError):  # an invalid name cannot be used for requests either
+        function = parse_function_name(function_setting)
+        function_region = function.region or region
+        function_account = function.account or account_id
+        qualifier = function.qualifier or alias
+        function_arn = f"arn:{partition}:lambda:{function_region}:{function_account}:function:{function.name}"
+        arns += [f"{function_arn}:{alias}", f"{function_arn}:{qualifier}"]
+    return arns
+
+
+def _get_sole_version(percent_by_version: dict[str, float]) -> str:
+    """Return the version that gets all traffic, or "" if the traffic is split."""
+    versions_with_traffic = [version for version, percent in percent_by_version.items() if percent]
+    return versions_with_traffic[0] if len(versions_with_traffic) == 1 else ""
 
 
 def _describe_allocation_failure(concurrency: Record | None) -> str:

@@ -20,15 +20,15 @@ GROUP_LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/part-of")
 def discover_groups(
     access: ConnectionConfig, items: Sequence[tuple[WorkloadKind, Any]], resources: Sequence[DiscoveredResource]
 ) -> list[DiscoveredResource]:
-    """Offer each distinct set of workloads that share an application label as one resource to roll back together.
+    """Return one resource for each set of workloads that share an application label and can roll back together.
 
-    `items` are the workloads' kinds and API objects. `resources` are their individual offers, which have public URLs.
+    `items` are the workloads' kinds and API objects. `resources` describe the same workloads, and supply their URLs.
     """
     workloads = [group_members.build_workload(kind, body) for kind, body in items]
     workloads += _list_cron_jobs(access, workloads)
     urls = {(resource.settings["namespace"], resource.settings["workload"]): resource.url for resource in resources}
 
-    offers: dict[tuple[str, ...], DiscoveredResource] = {}  # keyed by members, so that each set is offered once
+    groups_by_members: dict[tuple[str, ...], DiscoveredResource] = {}  # several labels can select the same workloads
     for (namespace, label, value), group in _group_by_label(workloads).items():
         members = group_members.sort_primary_first(group)
         if not 2 <= len(members) <= MAX_MEMBERS:
@@ -42,8 +42,8 @@ def discover_groups(
         url = next((member_url for member_url in member_urls if member_url), "")
         settings = {"namespace": namespace, "workload": f"{label}={value}"}
         qualifier = f"{namespace}, {len(names)} workloads together: {', '.join(names)}"
-        offers.setdefault((namespace, *names), DiscoveredResource(value, settings, url, qualifier))
-    return list(offers.values())
+        groups_by_members.setdefault((namespace, *names), DiscoveredResource(value, settings, url, qualifier))
+    return list(groups_by_members.values())
 
 
 def _list_cron_jobs(access: ConnectionConfig, workloads: Sequence[Workload]) -> list[Workload]:
@@ -52,7 +52,7 @@ def _list_cron_jobs(access: ConnectionConfig, workloads: Sequence[Workload]) -> 
     namespaces = {workload.ref.namespace for workload in labelled}
     cron_jobs: list[Workload] = []
     for namespace in namespaces:
-        with suppress(ProviderError):  # the connection check reports a Role without CronJobs
+        with suppress(ProviderError):  # the connection check reports a missing permission to list CronJobs
             bodies = client.list_items(access, f"{CRON_JOB.api_path}/namespaces/{namespace}/{CRON_JOB.plural}")
             cron_jobs += [group_members.build_workload(CRON_JOB, body) for body in bodies]
     return cron_jobs
