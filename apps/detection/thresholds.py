@@ -21,32 +21,35 @@ from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import TriggerLevel
 
 
-def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
-    """Yield an environment ID and the latest measurement for each monitored trigger that has an absolute threshold.
+def _get_measurement(watch: Watch, trigger: Trigger, now: datetime) -> Measurement | None:
+    """Return the trigger's last reading and its threshold, or None if it does not show the live release's health."""
+    stored_state = watch.trigger_states.get(get_trigger_key(trigger))
+    threshold = trigger.above
+    if stored_state is None or threshold is None or not _reflects_current_health(trigger):
+        return None
+    reading = TriggerState.from_json(stored_state)
+    if reading.value is None:
+        return None
+    live_since = watch.environment.live_since
+    window_start = reading.at - _get_max_window(trigger)
+    if live_since and window_start < live_since:  # the reading partly predates the live release
+        return None
 
-    Readings that partly predate the live release are skipped, because they do not describe its health.
-    """
+    text = reading.text.rstrip(".")
+    is_stale = not is_recent(reading.at, now, MAX_READING_GAP)
+    # Other sources also measure the error rate, so tag it to show that those measurements are of the same metric.
+    metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
+    return Measurement(reading.value, threshold, text, reading.at, is_stale, metric)
+
+
+def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
+    """Yield an environment ID and the latest measurement for each monitored trigger that has an absolute threshold."""
     watches = Watch.objects.filter(environment__in=environments, ended_at=None, checked_at__isnull=False)
     for watch in watches.select_related("playbook__published", "environment"):
         for trigger in list_triggers(watch):
-            stored_state = watch.trigger_states.get(get_trigger_key(trigger))
-            threshold = trigger.above
-            if stored_state is None or threshold is None or not _reflects_current_health(trigger):
-                continue
-            trigger_state = TriggerState.from_json(stored_state)
-            if trigger_state.value is None:
-                continue
-            live_since = watch.environment.live_since
-            window_start = trigger_state.at - _get_max_window(trigger)
-            if live_since and window_start < live_since:
-                continue
-
-            text = trigger_state.text.rstrip(".")
-            stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
-            # Name the metric only where another source measures the same thing.
-            metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
-            measurement = Measurement(trigger_state.value, threshold, text, trigger_state.at, stale, metric)
-            yield watch.environment_id, measurement
+            measurement = _get_measurement(watch, trigger, now)
+            if measurement is not None:
+                yield watch.environment_id, measurement
 
 
 def _reflects_current_health(trigger: Trigger) -> bool:

@@ -19,9 +19,9 @@ HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
 
 
 def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Load what `get_losses` needs.
+    """Annotate the runs with `incomplete_plan` and `loss_steps`, for `get_losses`.
 
-    The plan and steps are read only for runs that planned a data loss and have an unsuccessful or undone step.
+    Both are filled only for runs that planned a data loss and are incomplete: a step did not succeed, or was undone.
     """
     plan = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
     steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__approval_request__losses=[])
@@ -64,25 +64,23 @@ def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
-    compensated = {step.position for step in steps if step.compensated}
-    still_in_effect = completed - compensated
+    undone = {step.position for step in steps if step.compensated}
 
-    # Some losses are declared by the playbook, the release or the schema check instead of by a step. Attribute those
-    # to the main steps, which replace the release or destroy data. Undoing a main step may reverse such a loss, so
-    # it is confirmed only while all of them are still in effect.
     main_steps = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)}
     if not main_steps:
         main_steps = set(effects)  # every step that can change something
 
     losses = []
     for loss in plan["losses"]:
-        own_steps = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
-        if own_steps:
-            is_confirmed = any(position in completed for position in own_steps)
-            is_possible = any(position in may_have_run for position in own_steps)
+        causing_steps = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
+        if causing_steps:
+            is_confirmed = any(position in completed for position in causing_steps)
         else:
-            is_confirmed = all(position in still_in_effect for position in main_steps)
-            is_possible = any(position in may_have_run for position in main_steps)
+            # No step declares this loss, so attribute it to those that replace the release or destroy data.
+            # Undoing one of them may have reversed it.
+            causing_steps = main_steps
+            is_confirmed = all(position in completed and position not in undone for position in causing_steps)
+        is_possible = any(position in may_have_run for position in causing_steps)
         if is_confirmed:
             losses.append(loss)
         elif is_possible:

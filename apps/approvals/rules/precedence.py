@@ -185,16 +185,15 @@ def _list_insufficient_for_restore(rules: Sequence[RuleCandidate]) -> list[RuleC
 
 
 def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]) -> bool:
-    """Return whether the candidate is limited only by severity, and yields to a rule for this specific playbook.
-
-    "Procedure" means playbook. Only a rule that requires approval can override another.
-    """
-    if not candidate.is_severity_specific or candidate.is_procedure_specific:
+    """Return whether a rule for a severity gives way to a more specific rule for the playbook ("procedure")."""
+    is_severity_only = candidate.is_severity_specific and not candidate.is_procedure_specific
+    if not is_severity_only:
         return False
-    procedure_rules = [rule for rule in contenders if rule.is_procedure_specific and rule.requires_approval]
-    if candidate.requires_approval:  # a playbook's own policy cannot override a rule that requires approval
-        return any(not rule.is_playbook_policy for rule in procedure_rules)
-    return bool(procedure_rules)
+    overriding_rules = [rule for rule in contenders if rule.is_procedure_specific and rule.requires_approval]
+    if candidate.requires_approval:
+        # A policy written in the playbook itself must not remove an approval that the organisation requires.
+        overriding_rules = [rule for rule in overriding_rules if not rule.is_playbook_policy]
+    return bool(overriding_rules)
 
 
 def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate]) -> RuleCandidate | None:

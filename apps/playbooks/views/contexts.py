@@ -190,6 +190,13 @@ def build_form_tab_context(
     }
 
 
+def _mark_steps_with_findings(steps: list[presenters.StepRow], findings: list[FindingRow]) -> None:
+    """Mark each step with its worst finding, which is the first because errors are listed before warnings."""
+    for step in steps:
+        finding_states = (finding.state for finding in findings if finding.step == step.position)
+        step.finding_state = next(finding_states, "")
+
+
 def build_preview_context(
     playbook: Playbook | None,
     content: str,
@@ -199,7 +206,7 @@ def build_preview_context(
 ) -> dict[str, object]:
     """Return the live preview of the YAML in `content`: lint findings, steps and the diff to the published revision.
 
-    `form` and `error` (from a failed save) supply the problems with input that was rejected before reaching `content`.
+    The errors of `form`, and the `error` from a failed save, are listed too.
     """
     draft = library.find_latest_draft(playbook) if playbook else None
     review_context = publishing.build_review_context(draft)
@@ -220,10 +227,7 @@ def build_preview_context(
     steps = []
     if definition:
         steps = presenters.build_step_rows(definition, get_role_names(person.organisation_id), catalogue)
-    for step in steps:
-        # Mark each step with its worst finding, which is the first because errors are listed before warnings.
-        finding_states = (finding.state for finding in findings if finding.step == step.position)
-        step.finding_state = next(finding_states, "")
+    _mark_steps_with_findings(steps, findings)
 
     return {
         "playbook": playbook,

@@ -155,12 +155,15 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
     chart_version = str(chart_metadata.get("appVersion") or chart_metadata.get("version"))
 
     main_workload = max(workloads, key=lambda resource: _rank_workload(resource, ref, chart_metadata), default={})
-    main_image = workload_version = workload_reference = ""
+    main_image = ""
+    workload_version = ""
+    workload_reference = ""
     if template := dig(main_workload, "spec", "template"):
         name = manifests.get_name(main_workload)
         main_image = images.get_main_image(template, name)
         workload_version = images.get_version(template, name)
         workload_reference = f"{manifests.get_kind(main_workload).lower()}/{name}"
+    pod_templates = map(_get_pod_template, resources)
 
     return HelmRevision(
         number=int(record["version"]),
@@ -172,7 +175,8 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
         workload=workload_reference,
         chart=f"{chart_metadata.get('name')}-{chart_metadata.get('version')}",
         installed_at=parse_timestamp(str(dig(record, "info", "first_deployed"))),
-        pulled_images=images.list_pulled_images(map(_get_pod_template, resources), main_image, current_image=""),
+        # A stored record does not say which image is running now.
+        pulled_images=images.list_pulled_images(pod_templates, main_image, current_image=""),
     )
 
 
