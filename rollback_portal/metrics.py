@@ -14,7 +14,7 @@ from datetime import datetime
 from django.conf import settings
 from django.contrib.auth.decorators import login_not_required
 from django.db import DatabaseError
-from django.db.models import CharField, Count, F, Min, OuterRef, QuerySet, Subquery, UUIDField
+from django.db.models import CharField, Count, F, Min, OuterRef, Q, QuerySet, Subquery, UUIDField
 from django.db.models.functions import Cast, Coalesce
 from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.crypto import constant_time_compare
@@ -223,8 +223,10 @@ def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
     A coordinated rollback is a group of runs that start in numbered stages. It counts once per state.
     """
     runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
-    # Once a group has started (stage > 0), runs that wait for their own stage are not a backlog.
-    runs = runs.exclude(group__current_stage__gt=0, group__current_stage__lt=F("group_stage"))
+    # Runs that wait for a later stage of a group that has started are not a backlog.
+    has_group_started = Q(group__current_stage__gt=0)
+    is_in_later_stage = Q(group__current_stage__lt=F("group_stage"))
+    runs = runs.exclude(has_group_started, is_in_later_stage)
     stage_starts = Event.objects.filter(
         incident=OuterRef("incident"),
         kind=group_events.STAGE_STARTED.name,

@@ -74,7 +74,7 @@ def _build_after_filter(model: type[Model], field: str, descending: bool, cursor
         padding = b"=" * (-len(cursor) % 4)
         decoded = base64.urlsafe_b64decode(cursor.encode("ascii") + padding)
         raw_value, raw_id = json.loads(decoded)
-        if "\x00" in raw_value or raw_id is None:
+        if "\x00" in raw_value or raw_id is None:  # Postgres rejects NUL characters
             raise ValueError("invalid cursor position")
         last_value = _get_model_field(model, field).to_python(raw_value)
         last_id = model._meta.pk.to_python(raw_id)

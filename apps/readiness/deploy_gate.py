@@ -47,8 +47,8 @@ def evaluate_gate(
 ) -> GateResult:
     """Return whether `version` may be deployed, with every blocking reason. `commit` is empty if unknown.
 
-    `version` is a version, a commit or an image name. The result describes no environment outside `visibility`.
-    It has the details of readiness checks only within `internal_visibility`, which defaults to `visibility`.
+    `version` is a version, a commit or an image name. `visibility` limits the environments that the result may name,
+    and `internal_visibility` (by default the same) limits those whose rollback readiness details it may include.
     """
     version = version.strip()
     commit = commit.strip()
@@ -60,7 +60,7 @@ def evaluate_gate(
     reasons = []
     for check in CHECKS:
         reasons += check(service, environment, version, commit)
-    reasons += _list_verdict_reasons(environment, resolution, visibility)
+    reasons += _list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     # The environment may require a release to be verified in another environment first.
     requirement = promotion.check_requirement(environment, resolution, visibility)
     if requirement and requirement.reason:
@@ -132,6 +132,7 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     """Return advice for a blocked release, suggesting a digest or commit if the requested name is ambiguous."""
     name = resolution.name
     advice = f"Release the fix as a new version, or mark {name} as known good again with a reason."
+    # `candidates` are the deployments that the name may mean, and `matches` those that it certainly means.
     digests = {resolving.get_digest(deployment) for deployment in resolution.candidates}
     digests.discard("")  # from deployments without an image digest
     names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
@@ -158,9 +159,10 @@ def _describe_verdicts(name: ReleaseName, verdicts: Sequence[Verdict], environme
 
 
 def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
-    """Return the subject of a sentence such as "… was rolled back", relating the requested name to that release.
+    """Return the words before "was rolled back" in a message: "v2", "abc123, deployed as v2," and so on.
 
-    A redacted verdict is from an environment that the viewer cannot see, so its version is not named.
+    `name` is what the user wants to deploy, and `verdict` is the mark that blocks it. If the verdict is redacted, the
+    viewer cannot see its environment, so its version is not named.
     """
     deployment = verdict.deployment
     is_other_image = name.digest and not name.has_digest(resolving.get_digest(deployment))

@@ -96,7 +96,7 @@ class MultiplePickerField(forms.Field):
         if len(names) > MAX_SELECTIONS:
             raise ValidationError(f"Select at most {MAX_SELECTIONS} at a time.")
         for name in names:
-            resolved = self.picker.resolve(name)
+            resolved = self.picker.resolve(name)  # one Choice, or else a list of suggestions
             if isinstance(resolved, Choice):
                 selected[resolved.value] = resolved.value if self.by_value else resolved.instance
                 continue

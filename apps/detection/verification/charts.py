@@ -97,7 +97,7 @@ ERROR_EVENTS = Metric(
 
 
 def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> dict[UUID, list[Chart]]:
-    """Map deployment ids to the charts of the observation behind their verdict. At most two queries."""
+    """Map deployment IDs to the metric charts of their health verification. At most two queries."""
     observed_ids = [deployment.pk for deployment in deployments if deployment.verification_state]
     # Select each deployment's latest observation whose result matches its current verification state.
     observations = list(
@@ -107,6 +107,7 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
         .order_by("deployment_id", "-created_at")
         .distinct("deployment_id")
     )
+    # A sample with a `problem` could not be measured.
     rows = VerificationSample.objects.filter(observation__in=observations, problem="").order_by("measured_at")
     samples_by_observation = defaultdict(list)
     for values in rows.values_list(*Sample._fields):
@@ -119,10 +120,11 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
 
 
 def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], environment: Environment) -> list[Chart]:
-    """Return a chart for each metric that each source has measured."""
+    """Return a chart for each metric that each source (the public URL or a monitoring connection) has measured."""
     if observation.window is None:
         return []
     charts = []
+    # Reverse alphabetical order puts the public URL, whose source is "url", first.
     for source in sorted({sample.source for sample in samples}, reverse=True):
         source_samples = [sample for sample in samples if sample.source == source]
         for metric in (ERROR_RATE, LATENCY, ERROR_EVENTS):
@@ -141,16 +143,16 @@ def _build_chart(
     """Chart one source's samples, with the baseline to the left of RELEASE_X and the release to its right."""
     before = [sample for sample in samples if sample.is_baseline]
     after = [sample for sample in samples if not sample.is_baseline]
-    # The baseline can be from any earlier time, so its samples are centred in slots of equal width.
+    # Baseline samples can be from any earlier time, so space them evenly. The release's are positioned by time.
     before_xs = [RELEASE_X * (index + 0.5) / len(before) for index in range(len(before))]
     after_width = WIDTH - RELEASE_X
     after_xs = [RELEASE_X + after_width * window.get_progress(sample.measured_at) for sample in after]
     before_points = _aggregate_buckets(metric, before, before_xs)
     after_points = _aggregate_buckets(metric, after, after_xs)
 
-    maximum = max(point.value for point in (*before_points, *after_points))
-    highest_value = max(maximum, threshold or 0)
-    scale = HEADROOM * highest_value if highest_value else 1  # values are divided by it, so it must not be zero
+    highest_point = max(point.value for point in (*before_points, *after_points))
+    y_axis_top = max(highest_point, threshold or 0)
+    scale = HEADROOM * y_axis_top if y_axis_top else 1  # values are divided by it, so it must not be zero
     source = samples[0].source
     return Chart(
         title=metric.title,
@@ -158,7 +160,7 @@ def _build_chart(
         baseline_version=baseline_version,
         before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale)),
         after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale)),
-        maximum=metric.format(maximum),
+        maximum=metric.format(highest_point),
         threshold="" if threshold is None else metric.format(threshold),
         threshold_y=round(_to_y(threshold or 0, scale)),
     )

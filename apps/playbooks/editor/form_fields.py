@@ -100,7 +100,7 @@ def _build_input_field(spec: FieldSpec) -> forms.Field:
             return NumberField(required=False, min_value=spec.minimum, max_value=spec.maximum)
         case "yes_no":
             return forms.BooleanField(required=False)
-    return HiddenJSONField(required=False)
+    return HiddenJSONField(required=False)  # no control exists for this kind, so carry its value through unchanged
 
 
 def _build_integer_field(spec: FieldSpec) -> forms.Field:

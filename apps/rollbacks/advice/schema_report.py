@@ -33,22 +33,22 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     Without `target`, use the default rollback target, or else the latest deployment that is not live.
     """
     candidates = list_targets(environment, query_host=False)
-    targets = [candidate.deployment for candidate in candidates if not candidate.is_live]
+    selectable = [candidate.deployment for candidate in candidates if not candidate.is_live]
     default = select_default(candidates)
     if target is None and default:
         target = default.deployment
-    if target is None and targets:
-        target = targets[0]
+    if target is None and selectable:
+        target = selectable[0]
 
     verdict = None
     if target:
-        if target not in targets:
-            targets.append(target)
+        if target not in selectable:
+            selectable.append(target)
         replaced_release = environment.rollback_source(target)
         verdict = assess_target(target, replaced_release)
     exemptions = environment.schema_exemptions.select_related("deployment", "created_by").order_by("created_at")
     return SchemaReport(
-        targets=targets,
+        targets=selectable,
         target=target,
         verdict=verdict,
         databases=list_databases(environment.pk),

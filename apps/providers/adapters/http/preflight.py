@@ -24,13 +24,15 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         response = API.read(access, "/")
     except ProviderError as error:
         return [Finding.from_error(error, "address")]
-    findings = [Finding("ok", f"The URL is reachable (HTTP {response.status}).", "address")]
     if response.status in (401, 403):
         message = f"The URL returned {response.status}. Check the headers."
         findings = [Finding("warning", message, "rights")]
-    if response.status >= 500:
+    elif response.status >= 500:
         message = f"{response.name} is reachable but returned server error {response.status}."
         findings = [Finding("warning", message, "address")]
+    else:
+        findings = [Finding("ok", f"The URL is reachable (HTTP {response.status}).", "address")]
+
     base_url = access.base_url.lower()
     if base_url.startswith("http://") and access.credentials.get("headers"):
         message = "The URL uses http://, so secret headers are sent unencrypted. Use https:// if possible."

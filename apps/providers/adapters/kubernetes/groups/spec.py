@@ -60,7 +60,7 @@ def validate(setting: str) -> None:
     """Raise ValueError if the setting is an invalid list or selector."""
     try:
         if _is_group_notation(setting):
-            _parse(setting, "")
+            _parse(setting, "")  # the namespace does not affect validity
     except ProviderError as error:
         raise ValueError(str(error)) from None
 
@@ -75,23 +75,23 @@ def parse_list(text: str, namespace: str) -> tuple[WorkloadRef, ...]:
 
 
 def list_accounts(provider_slug: str, url: str, spec: GroupSpec) -> tuple[Account, ...]:
-    """Return the identities (accounts) by which the portal detects that two connections share a workload.
-
-    A label selector's workloads are unknown until the connection check adds their names. Until then, its account has
-    no names, so it matches every account of the same kind: that is, every workload in its namespace.
-    """
+    """Return the keys (accounts) that the portal compares to detect that two connections share a workload."""
+    # Accounts match only within one kind. This kind lets a label selector match the workloads in its namespace.
     namespace_kind = f"{provider_slug} {url} {spec.namespace}"
     if spec.selector:
+        # Its workloads are unknown until the connection is checked. An account without names matches its whole kind.
         return (Account.from_names(namespace_kind, url),)
+
+    # Each workload gets two accounts: one to match connections that name it, and one to match those with a selector.
     workload_accounts = [
         Account.from_names(provider_slug, url, account=f"{url} {spec.namespace} {ref}") for ref in spec.refs
     ]
-    # List each workload under the namespace's kind too, so that it can match a connection that uses a selector.
     namespace_accounts = [Account.from_names(namespace_kind, url, workload=str(ref)) for ref in spec.refs]
     return (*workload_accounts, *namespace_accounts)
 
 
 def _is_group_notation(text: str) -> bool:
+    """Return whether the workload setting is a selector or a list. A CronJob is valid only in a list, so it counts."""
     if _is_selector(text):
         return True
     entries = _split_list(text)
@@ -120,7 +120,7 @@ def _parse(text: str, namespace: str) -> GroupSpec:
 def _parse_selector(text: str) -> str:
     """Return the selector in canonical form. Raises ProviderError."""
     selector = text.strip()
-    if prefix := SELECTOR_PREFIX_RE.match(selector):
+    if prefix := SELECTOR_PREFIX_RE.match(selector):  # such as kubectl's "-l "
         selector = selector[prefix.end() :]
     selector = selector.strip("'\"").replace("==", "=")
     selector = " ".join(selector.split())
@@ -140,7 +140,10 @@ def _parse_selector(text: str) -> str:
 
 
 def _split_list(text: str) -> list[tuple[str, str]]:
-    """Return (kind, name) pairs. As with kubectl, “statefulset db cache” applies the kind to both names."""
+    """Return (kind, name) pairs for text such as “web, statefulset/db”. The default kind is deployment.
+
+    As with kubectl, a kind followed by bare names, as in “statefulset db cache”, applies to all of them.
+    """
     entries = []
     for segment in re.split(r"[,;\n]", text):
         default_kind = DEPLOYMENT.name
