@@ -178,7 +178,7 @@ def probe_url(url: str) -> ProbeResult:
 def _check_error_rate(environment: Environment, threshold: float) -> CheckResult:
     """Check the error rate with fresh requests, because stored probe results may predate the change being verified."""
     results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE))
-    if not any(result.dns_resolved for result in results):
+    if not any(result.dns_resolved for result in results):  # no request was sent, so there is no rate to judge
         return _build_unreadable_result(results[0].error)
 
     failures = [result for result in results if result.failed]

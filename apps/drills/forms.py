@@ -44,7 +44,7 @@ class StartForm(forms.Form):
     def __init__(self, data: QueryDict | None = None, *, person: Person, playbook: Playbook) -> None:
         super().__init__(data)
         eligible = get_drill_environments(person, playbook.slug)
-        required_roles = get_required_roles(playbook)
+        required_roles = get_required_roles(playbook)  # kinds of connection, such as "hosting"
         picker = with_search_url(name="practice-places", context_key=playbook.slug, picker=eligible)
         bind_pickers(self, environment=picker)
 

@@ -50,17 +50,17 @@ class SuspectedDuplicate(NamedTuple):
 
 
 def get_last_slot_denial_reason(person: Person, approval_request: ApprovalRequest) -> str:
-    """Return why `person` cannot fill the last open approver slot.
+    """Return why `person` cannot cast a request's final approval, or "" if they can or it would not be the final one.
 
-    At least one approver must be independent: neither involved in causing the request nor a suspected duplicate of
-    another participant. Return an empty string if that would hold, or if more than one slot is open.
+    At least one approver must be independent: neither involved in causing the request nor a suspected duplicate
+    account of another participant.
     """
     if len(list_open_slots(approval_request)) > 1:
         return ""
     if approval_request.needs_confirmation:  # the requester must first confirm a request that was made in chat
         return describe_missing_confirmation(approval_request)
     approver_ids = _list_approver_ids(approval_request)
-    duplicate_pairs = get_cached_duplicates(person)
+    duplicate_pairs = get_cached_duplicates(person)  # pairs of account IDs in the person's organisation
     participant_ids = {approval_request.requester_id, person.pk, *approver_ids, *approval_request.involved}
 
     def is_independent(person_id: UUID) -> bool:

@@ -86,13 +86,18 @@ def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
     # A playbook does not say which chat connection it posts to, so list its channels only if there is just one.
     if len(chats) == 1:
         (chat,) = chats
-        default_name = _get_default_channel_name(chat)
-        for playbook in list_published(person.organisation_id):
-            for name, purpose in _iter_playbook_channels(playbook.definition):
-                yield ChannelUse(name or default_name, chat.name, purpose)
+        yield from _iter_playbook_uses(person, chat)
 
     for route in filter_visible_to(Route.objects.filter(retired_at=None), person).select_related("connection"):
         yield _describe_route(route)
+
+
+def _iter_playbook_uses(person: Principal, chat: Connection) -> Iterator[ChannelUse]:
+    """Yield the channels of `chat` to which the organisation's published playbooks post."""
+    default_name = _get_default_channel_name(chat)
+    for playbook in list_published(person.organisation_id):
+        for name, purpose in _iter_playbook_channels(playbook.definition):
+            yield ChannelUse(name or default_name, chat.name, purpose)
 
 
 def _describe_route(route: Route) -> ChannelUse:

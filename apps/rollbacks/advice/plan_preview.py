@@ -89,13 +89,13 @@ def preview_plan(
 
     backup_parameters = backup_choices.list_backup_parameters(applicable_definition)
     backups = backup_choices.fetch_listings(incident.environment, backup_parameters)
-    # Compute the defaults again: a required input that only omitted steps use no longer needs a real value.
+    # With fewer steps, more inputs may be safe to fill with sample values, so compute the defaults again.
     default_inputs = _get_default_inputs(applicable_definition, incident)
     inputs = {**_select_backups(backups), **default_inputs}
     proposal_input = replace(proposal_input, inputs=inputs)
 
     preview = PlanPreview(applicable_definition, inputs, backups=backups)
-    has_all_inputs = len(inputs) == len(definition.inputs)
+    has_all_inputs = len(inputs) == len(definition.inputs)  # `inputs` omits those that need a value from the user
     if plans_target and has_all_inputs:
         return _add_plan(preview, proposal_input)
     return _add_partial_plan(preview, proposal_input, has_target=plans_target)

@@ -15,6 +15,7 @@ UUID_PATTERN = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 @register.filter
 def with_attempts(summaries: Sequence[JobSummary]) -> list[tuple[JobSummary, Attempt | None]]:
     """Pair each job with the attempt that queued it. One query."""
+    # Jobs queued outside a rollback, such as for a notification, may have an attempt ID that is not a UUID.
     attempt_ids = [summary.job.attempt_id for summary in summaries if UUID_PATTERN.fullmatch(summary.job.attempt_id)]
     attempts = {
         str(attempt.pk): attempt for attempt in Attempt.objects.filter(pk__in=attempt_ids).select_related("rollback")

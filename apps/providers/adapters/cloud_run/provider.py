@@ -70,9 +70,10 @@ class CloudRun(HostingProvider[Service]):
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Return identifiers for the service, which are used to detect connections that target the same one."""
         project, region, service = (access.settings.get(name, "").lower() for name in self.account_settings)
-        # A project is named by ID or number. The two count as a possible match until both connections are checked.
+        # Google Cloud accepts either a project's ID or its number. Identifiers of different types count as a possible
+        # match, until a connection check finds both.
         names = {"project_number": project.lstrip("0")} if project.isdecimal() else {"project_id": project}
-        # Without an address, this identifier matches whichever API endpoint the other connection uses.
+        # Omit the API address, so that connections match even if they reach the service through different endpoints.
         any_endpoint_account = Account.from_names(f"{self.slug} {region} {service}", address="", **names)
         return (*super().accounts(access), any_endpoint_account)
 
@@ -111,6 +112,7 @@ class CloudRun(HostingProvider[Service]):
             body={"etag": state.resource.etag, "traffic": traffic.build_traffic(state.resource, goal)},
             operation=f"send all traffic to {goal.label}",
             done=f"Cloud Run accepted the request to send all traffic to {goal.label}.",
+            # Cloud Run confirms the request by returning a long-running operation.
             confirms=lambda operation: "/operations/" in str(dig(operation, "name")),
         )
 
@@ -128,7 +130,7 @@ class CloudRun(HostingProvider[Service]):
         dry_run = self._check_traffic(access, traffic.build_traffic(service, goal))
         if dry_run.level == "error":
             return ResolvedParameters(refusals=(dry_run.message,))
-        serving = [service.revisions[name] for name in state.shares]
+        serving = [service.revisions[name] for name in state.shares]  # the revisions with a share of the traffic
         warnings = revisions.list_variable_warnings(service.revisions[goal.reference], serving)
         if goal.hold and goal.action == "promote":  # promoting normally unpins traffic, but `hold` keeps it pinned
             warnings.append(f"{goal.label} is not the latest revision, so the service stays pinned to it.")

@@ -63,7 +63,7 @@ class GroupAction:
         return ResolvedParameters({WORKLOAD.name: names}, unique_notes, refusals=refusals)
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-        """Report whether every affected member is in the desired state. `pending` lists those that are not."""
+        """Report whether every affected workload is in the desired state."""
         calls = self.list_calls(access, call)
         observations = {
             str(member): self.handler.observe(member.access, member_call, attempt) for member, member_call in calls
@@ -72,7 +72,9 @@ class GroupAction:
         if names_single_workload:  # there is nothing to merge, so keep its own readings
             return next(iter(observations.values()))
 
-        merged = group_results.merge_observations(list(observations.values()), {})
+        drift_identity: dict[str, object] = {}  # no facts are compared to detect outside changes
+        merged = group_results.merge_observations(list(observations.values()), drift_identity)
+        # Record the workloads that still need the change, so that an undo reverts only those.
         pending = [name for name, observation in observations.items() if observation.state is ObservedState.OTHER]
         summary = " ".join(group_results.label(name, entry.summary) for name, entry in observations.items())
         return replace(merged, summary=summary or "No workload needs a change.", readings={"pending": pending})
@@ -116,7 +118,7 @@ class GroupAction:
 
 
 def _list_selected_calls(access: ConnectionConfig, call: ActionCall) -> MemberCalls:
-    """Select the members in the `workload` parameter or, by default, all that support the action."""
+    """Pair the call with each workload named in its `workload` parameter, or by default with all that support it."""
     supported = {
         member.workload.ref: member for member in group_members.fetch_members(access) if _supports(member, call.action)
     }
@@ -148,7 +150,7 @@ def _supports(member: Member, action: str) -> bool:
 
 
 def _list_stale_pod_calls(access: ConnectionConfig, call: ActionCall) -> MemberCalls:
-    """Return a stale-pod call for the primary workload, and for each other one with old pods of the same release."""
+    """Extend a call about an old release's leftover pods from the primary workload to others that have such pods."""
     primary, *others = group_members.fetch_members(access)
     calls = [(primary, call)]
     release = stale_pods.find_revision(primary.access, primary.workload, call)
@@ -156,12 +158,12 @@ def _list_stale_pod_calls(access: ConnectionConfig, call: ActionCall) -> MemberC
         return calls
 
     for member in others:
-        leftovers = [revision for revision in member.history if revision.pods and revision is not member.current]
-        stale = [
-            revision for revision in leftovers if group_matching.is_same_release(primary, release, member, revision)
+        old_revisions = [revision for revision in member.history if revision.pods and revision is not member.current]
+        matches = [
+            revision for revision in old_revisions if group_matching.is_same_release(primary, release, member, revision)
         ]
-        if stale:
-            latest = stale[-1]
+        if matches:
+            latest = matches[-1]  # the history is oldest first
             parameters = {"deployment": latest.reference, IMMUTABLE_ID.name: latest.get_immutable_id(member.workload)}
             calls.append((member, ActionCall(call.action, parameters)))
     return calls
