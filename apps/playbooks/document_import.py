@@ -187,11 +187,8 @@ def _apply_changes(
         question = questions_by_id.get(question_id)
         if question is None or answer not in question.options:
             raise _build_error("This is not an answer to one of the document's questions.", f"answers.{question_id}")
-        if question.kind in SECTION_QUESTIONS:  # the answer is a role
-            if answer != question.default:
-                roles |= dict.fromkeys(question.lines, Role(answer))
-            elif question.line in choices.roles:  # back to the default, so undo the earlier override
-                roles |= dict.fromkeys(question.lines, None)
+        if question.kind in SECTION_QUESTIONS:
+            roles |= _get_roles_from_answer(question, answer, choices)
         if answer == DISCARD:
             discarded.add(question.line)
         else:
@@ -213,11 +210,23 @@ def _apply_changes(
         may_have_steps = role is None or role in STEP_ROLES
         choices = choices.with_role(sections[line].lines, role, keeps_corrections=may_have_steps)
 
-    # Making a section a procedure again restores its discarded draft.
-    procedure_keys = {line for line, role in roles.items() if role in (Role.PROCEDURE, Role.ALTERNATIVE)}
-    discarded.update(choices.discarded - procedure_keys)
-    discarded.difference_update(changes.restore)
-    return replace(choices, corrections={**choices.corrections, **changes.corrections}, discarded=frozenset(discarded))
+    all_discarded = _merge_discarded(choices, discarded, roles).difference(changes.restore)
+    return replace(choices, corrections={**choices.corrections, **changes.corrections}, discarded=all_discarded)
+
+
+def _get_roles_from_answer(question: ImportQuestion, answer: str, choices: Choices) -> dict[int, Role | None]:
+    """Return the section roles that an answer sets, by heading line. None removes an earlier override."""
+    if answer != question.default:
+        return dict.fromkeys(question.lines, Role(answer))
+    was_overridden = question.line in choices.roles
+    return dict.fromkeys(question.lines, None) if was_overridden else {}
+
+
+def _merge_discarded(choices: Choices, new_lines: set[int], roles: Mapping[int, Role | None]) -> frozenset[int]:
+    """Return the heading lines of all discarded drafts. Making a section a procedure again restores its draft."""
+    procedure_lines = {line for line, role in roles.items() if role in (Role.PROCEDURE, Role.ALTERNATIVE)}
+    still_discarded = choices.discarded - procedure_lines
+    return frozenset(new_lines | still_discarded)
 
 
 def _validate_corrections(corrections: Mapping[int, str], outline: Outline) -> None:
@@ -267,23 +276,20 @@ def _check_roles(outline: Outline, roles: Mapping[int, Role | None]) -> None:
 
 
 def _check_offers(outline: Outline, changes: ChoiceChanges) -> None:
-    """Reject a newly accepted offer that does not apply to its step, or that is destructive and unconfirmed.
-
-    An offer is an automated action proposed in place of a manual step. The author accepts it by submitting its key as
-    the correction for the step's line, in the API field that was released as "wish".
-    """
-    offers = {}
+    """Reject a chosen automation (offer) that cannot replace its manual step, or is destructive and unconfirmed."""
+    offers_by_line = {}
     for draft in (*outline.drafts, *outline.discarded_drafts):
         for step in draft.steps:
             if step.line in changes.corrections:
-                offers[step.line] = step.accepted_offer
+                offers_by_line[step.line] = step.accepted_offer
 
     for line, correction in changes.corrections.items():
-        offer = offers.get(line)
         if correction in {*BlockCategory, MANUAL_CHOICE}:  # any other correction is the key of an offer
             continue
+        offer = offers_by_line.get(line)
         if offer is None or offer.key != correction:
             advice = "Keep it manual, or convert it in the editor."
+            # "wish" is the released name of the API field `treat_as`.
             raise _build_error(f"This action cannot replace the step at line {line}. {advice}", field_name="wish")
         if offer.destructive and not changes.allows_destructive:
             raise _build_error(
@@ -297,9 +303,11 @@ def _build_error(message: str, field_name: str) -> InvalidInputError:
 
 def _save(document: Document, choices: Choices, imported: ImportResult, *, by: Person) -> None:
     """Rebuild the drafts, and store the author's choices and a report of how each source line was imported."""
-    records = document_drafts.sync_drafts(document, imported, by=by)
-    # Map each slug that the importer proposed to the slug under which the draft was stored, which may differ.
-    stored_slugs = {definition.slug: records[str(key)]["slug"] for key, definition in imported.definitions.items()}
+    draft_records = document_drafts.sync_drafts(document, imported, by=by)  # keyed by the draft's key, as text
+    # A draft may be stored under another slug than the importer proposed.
+    stored_slug_by_proposed = {
+        definition.slug: draft_records[str(key)]["slug"] for key, definition in imported.definitions.items()
+    }
     document.corrections = {str(line): correction for line, correction in choices.corrections.items()}
     document.choices = {
         "roles": {str(line): role for line, role in choices.roles.items()},
@@ -310,16 +318,16 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
     questions = list_questions(document, imported.outline, viewer=None) if imported.outline else []
     question_reports = []
     for question in questions:
-        draft_slugs = [records[str(key)]["slug"] for key in question.draft_keys]
+        draft_slugs = [draft_records[str(key)]["slug"] for key in question.draft_keys]
         question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
     line_reports = []
     for entry in imported.entries:
-        draft_slug = stored_slugs.get(entry.draft, "")
+        draft_slug = stored_slug_by_proposed.get(entry.draft, "")
         line_reports.append({**asdict(entry), "draft": draft_slug})
     document.import_report = {
         "lines": line_reports,
         "left_out": list(imported.omissions),
-        "drafts": records,
+        "drafts": draft_records,
         "questions": question_reports,
     }
     document.save(update_fields=["import_report", "corrections", "choices"])

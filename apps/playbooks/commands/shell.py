@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import dropwhile
 
@@ -220,21 +220,22 @@ def _find_in_code_spans(line: str) -> Iterator[str]:
             continue
 
         code = PROMPT_RE.sub("", span[1]).strip()
-        # A single word usually just names a program or a file, unless the text says to run it.
-        # `./script` and Redis's FLUSHALL and FLUSHDB are complete commands.
-        is_name = " " not in code and not code.startswith(("./", "FLUSH"))
-        if is_name and not lead_in.lower().endswith(("run ", "execute ")):
-            continue
-        is_unknown_program_with_option = UNKNOWN_COMMAND_RE.match(code) and " -" in code
-        if is_command(code) or is_unknown_program_with_option:
+        if _is_inline_command(code, lead_in):
             yield code
 
 
-def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
-    """Yield the commands in a fenced code block, without prompts or output. `intro` is the prose before it.
+def _is_inline_command(code: str, lead_in: str) -> bool:
+    """Return True if inline code is a command to run. `lead_in` is the text before it."""
+    # A single word usually just names a program or a file, except `./script` and Redis's FLUSHALL and FLUSHDB.
+    is_name = " " not in code and not code.startswith(("./", "FLUSH"))
+    if is_name and not lead_in.lower().endswith(("run ", "execute ")):
+        return False
+    is_unknown_program_with_option = bool(UNKNOWN_COMMAND_RE.match(code)) and " -" in code
+    return is_command(code) or is_unknown_program_with_option
 
-    The body of a here-document counts as commands only if it is fed to a shell or a database client.
-    """
+
+def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
+    """Yield the commands in a fenced code block, without prompts or output. `intro` is the prose before it."""
     without_comments = COMMENT_LINE_RE.sub("", body)
     unwrapped = CONTINUATION_RE.sub(" ", without_comments)
     lines = [line.strip() for line in LINE_RE.findall(unwrapped) if line.strip()]
@@ -253,6 +254,11 @@ def _find_in_block(body: str, language: str, intro: str) -> Iterator[str]:
         resembles_command = UNKNOWN_COMMAND_RE.match(line) or ASSIGNMENT_RE.match(line)
         return may_hold_commands and bool(resembles_command)
 
+    yield from _iter_executed_lines(lines, is_runnable)
+
+
+def _iter_executed_lines(lines: list[str], is_runnable: Callable[[str], bool]) -> Iterator[str]:
+    """Yield the runnable lines without prompts. A here-document runs only if fed to a shell or a database client."""
     heredoc_terminator = ""  # empty outside a here-document
     is_heredoc_script = False
     for line in lines:
@@ -360,7 +366,7 @@ def _normalise_command(words: list[str]) -> list[str]:
     For example, `/usr/bin/kubectl -n shop get pods` becomes `kubectl get pods`.
     """
     path, *arguments = words
-    filename = re.split(r"/|(?<=.)\\", path)[-1]  # a leading backslash is not a path separator
+    filename = re.split(r"/|(?<=.)\\", path)[-1]  # split at / or \, but keep a leading backslash, as in psql's \dt
     program = filename.lower().removesuffix(".exe")
     words = ALIASES.get(program, program).split(" ") + arguments
     for _ in range(2):  # options can appear at two levels: docker --context x compose -f y up

@@ -241,15 +241,20 @@ def link_steps(steps: Sequence[DraftStep]) -> tuple[DraftStep, ...]:
     for index, step in enumerate(steps):
         if step.script.matches:  # only a step with provider commands needs its neighbours
             linked[index] = replace(step, surroundings=Surroundings.around(nearby_steps, index))
+    return _mark_covered_steps(linked)
 
-    offers = [step.accepted_offer for step in linked]
-    for index, offer in enumerate(offers):
-        if offer is None:
+
+def _mark_covered_steps(steps: Sequence[DraftStep]) -> tuple[DraftStep, ...]:
+    """Set `covered` on each step whose commands are taken over by the automation accepted for a nearby step."""
+    marked_steps = list(steps)
+    automations = [step.accepted_offer for step in steps]
+    for index, automation in enumerate(automations):
+        if automation is None:
             continue
-        for covered in offer.covered_steps:
+        for covered in automation.covered_steps:
             neighbour_index = index + covered.offset
-            linked[neighbour_index] = replace(linked[neighbour_index], covered=covered)
-    return tuple(linked)
+            marked_steps[neighbour_index] = replace(marked_steps[neighbour_index], covered=covered)
+    return tuple(marked_steps)
 
 
 def _is_pinned(step: DraftStep) -> bool:
@@ -262,12 +267,15 @@ def _format_opening(opening: ClassifiedBlock) -> str:
     block = opening.block
     if block.kind is BlockKind.HEADING:
         is_usable_as_name = len(block.text) <= MAX_NAME_LENGTH and "`" not in block.text
-        return "" if is_usable_as_name and not opening.name else join_markdown([block])
+        becomes_name = is_usable_as_name and not opening.name  # an assigned name takes precedence
+        return "" if becomes_name else join_markdown([block])
     cells = [(header, cell) for header, cell in zip(block.headers, block.cells, strict=False) if cell]
-    if not cells:
-        return block.text
+    return _format_table_row(cells) if cells else block.text
 
-    # In a table row, drop row numbers. The first remaining cell is the action, and the others are its details.
+
+def _format_table_row(cells: list[tuple[str, str]]) -> str:
+    """Format (header, cell) pairs as an action followed by its labelled details."""
+    # Drop row numbers, but always keep the last cell so that one remains.
     *leading_cells, last_cell = cells
     content_cells = [(header, cell) for header, cell in leading_cells if not ROW_NUMBER_RE.fullmatch(cell)]
     content_cells.append(last_cell)
