@@ -104,16 +104,22 @@ def _read_from_provider(
     if trigger.above is not None:
         return MetricReading(f"{text} (threshold: {trigger.above:.4g}).", result.value, trigger.above, window)
 
-    # Take the baseline from the first that has one: readings under an earlier release, the samples stored to verify
-    # the live release, or the live release's own readings.
     history = update_history(history, environment, f"{binding.connection_id}.{check_name}", result, window)
+    history = _add_fallback_baseline(history, environment, trigger, role, check_name)
+    reading = MetricReading(text, result.value, window=window, history=history)
+    return _add_relative_threshold(reading, environment, trigger, check.unit, result.samples)
+
+
+def _add_fallback_baseline(
+    history: MetricHistory, environment: Environment, trigger: Trigger, role: str, check_name: str
+) -> MetricHistory:
+    """If no earlier release gave the history a baseline, use the verification samples or else the live readings."""
     # Release verification runs checks without parameters, so its baseline suits only a trigger that has none.
     if history.baseline is None and not trigger.parameters:
         history = replace(history, baseline=find_verification_baseline(environment, role, check_name))
     if history.baseline is None:
         history = replace(history, baseline=find_established_baseline(history, environment))
-    reading = MetricReading(text, result.value, window=window, history=history)
-    return _add_relative_threshold(reading, environment, trigger, check.unit, result.samples)
+    return history
 
 
 def _add_relative_threshold(

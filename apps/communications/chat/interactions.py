@@ -57,12 +57,13 @@ def handle_webhook(
     if action_prefix == RUN_COMMAND:  # a button that runs its value as a command
         interaction = replace(interaction, arguments=interaction.value)
     elif not interaction.command and not interaction.shared_message:
-        return None
+        return None  # any other button needs no handling
 
     reply = commands.run_command(connection, interaction)
+    # Only a slash command's response can carry a message directly.
     if interaction.command and isinstance(reply, Message):
         return provider.render_command_response(reply)
-    # Any other reply needs a dialog. Opening one calls the provider, so it is deferred until after the commit.
+    # Any other reply is shown in a dialog. Opening one calls the provider, so it is deferred until after the commit.
     return partial(_open_dialog, provider, connection, interaction, reply, delivery)
 
 
@@ -126,7 +127,7 @@ def _handle_submission(
 
 def _render_error(provider: SupportsDialogs, submission: FormSubmission, error: ApplicationError) -> str:
     """Show the error below the field that it names, or else below the first one."""
-    if not submission.values:
+    if not submission.values:  # the form has no field to show it under
         return provider.render_next_dialog(Message(error.message), keep_form=True)
     field_name = error.extra.get("field", "")
     if field_name not in submission.values:

@@ -24,6 +24,7 @@ def update_preferences(
     unknown_channels = sorted(set(channels) - set(PersonalChannel.values))
     if unknown_channels:
         excerpt = unknown_channels[0][:20]
+        # "ways" is the name under which errors report the channels field.
         raise InvalidInputError(f"Unknown notification channel “{excerpt}”. Nothing was changed.", field="ways")
     has_only_one_time = (quiet_from is None) != (quiet_until is None)
     if has_only_one_time:

@@ -216,8 +216,8 @@ class RevisionResponse(rest_api.ResponseSchema):
             content_hash=revision.content_hash,
             definition=writer.to_document(library.get_definition(revision)),
             findings=[PlaybookFinding.model_validate(finding) for finding in lint_revision(revision).findings],
-            reasons=revision.reasons,
-            edits=revision.edits,
+            reasons=revision.reasons,  # the justifications of lint warnings
+            edits=revision.edits,  # lets a client detect that the draft has changed
             comment=revision.comment,
             created_at=revision.created_at,
             created_by=revision.created_by.name if revision.created_by else None,

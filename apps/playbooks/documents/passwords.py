@@ -88,7 +88,7 @@ def _find_private_keys(lines: Sequence[str]) -> set[int]:
     header, and the rest of the document must not be lost.
     """
     key_indexes: set[int] = set()
-    start = None
+    start = None  # the header line of the key that is currently open
     for index, line in enumerate(lines):
         if start is None and PRIVATE_KEY_START_RE.search(line):
             start = index

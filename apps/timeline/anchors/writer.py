@@ -72,7 +72,7 @@ def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
 def _build_anchor_if_due(
     head: ChainHead, index: AnchorIndex, now: datetime, key: SigningKey, urgent_kinds: Collection[str]
 ) -> bytes | None:
-    """Return the signed anchor line for a chain head, or None if no anchor is due."""
+    """Return a signed checkpoint (anchor) of `head`, an organisation's latest audit log position, if one is due."""
     last_anchor = index.by_organisation.get(str(head.organisation_id))
     head_hash = bytes(head.hash).hex()
     if last_anchor:
@@ -130,7 +130,7 @@ def read_latest_anchors() -> dict[str, Anchor]:
 
 
 def find_oldest_unanchored_at() -> datetime | None:
-    """Return when the oldest unanchored event was recorded, or None if all are anchored. Raises OSError."""
+    """Return the time of the oldest audit event that no signed checkpoint (anchor) covers, or None. Raises OSError."""
     latest_anchors = read_latest_anchors()
     unanchored_times = []
     for organisation_id, head_seq in ChainHead.objects.values_list("organisation_id", "seq"):

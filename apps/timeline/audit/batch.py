@@ -80,15 +80,15 @@ def after_commit(callback: Callable[[], object]) -> None:
 
 def insert(row: models.Model, *, last: bool = False) -> None:
     """Insert a row now, or add it to the current batch. Rows with `last` are written after all others."""
-    insertion = _get_insert_template(type(row))
-    values = [_get_db_value(row, column, add=True) for column in insertion.columns]
-    row._state.adding = False
+    template = _get_insert_template(type(row))
+    values = [_get_db_value(row, column, add=True) for column in template.columns]
+    row._state.adding = False  # as Model.save() would do
     if (batch := _current_batch.get()) is None:
-        _execute(insertion.get_sql(1), values)
+        _execute(template.get_sql(1), values)
     elif last:
-        batch.final_rows.append((insertion, values))
+        batch.final_rows.append((template, values))
     else:
-        batch.rows.append((insertion, values))
+        batch.rows.append((template, values))
 
 
 def update(row: models.Model, field_names: tuple[str, ...]) -> None:
@@ -174,6 +174,7 @@ class UpdateTemplate(NamedTuple):
 
 @cache
 def _get_update_template(model: type[models.Model], field_names: tuple[str, ...]) -> UpdateTemplate:
+    # A foreign key can be named as either "step" or "step_id".
     fields_by_name = {name: field for field in model._meta.concrete_fields for name in (field.name, field.attname)}
     columns = [_build_column(fields_by_name[name]) for name in field_names]
     assignments = ", ".join(f'"{column.name}" = %s' for column in columns)
