@@ -217,8 +217,9 @@ def identify(
     if suspect and suspect.environment_id not in scope.get_environment_ids(incident):
         raise InvalidInputError("This release was never deployed to an affected environment.", field="suspect")
     cleared_suspects = _list_visible_causes(incident, by) if no_release else []
-    if not suspect and not cleared_suspects:
-        _lock_active(incident)  # called only to reject a resolved incident, since no suspect is being changed
+    changes_blame = suspect or cleared_suspects
+    if not changes_blame:
+        _lock_active(incident)  # raises if it is resolved, because then only the blame may change
 
     for release in cleared_suspects:
         _record_suspect_event(events.SUSPECT_CLEARED, incident, release, by, reason)
@@ -288,17 +289,17 @@ def resolve(
         raise ApplicationError(blocker, code="still_on", state=incident.state)
 
     breaches = environment_status.describe_breaches(incident, get_visibility(by))
-    firing = ""
+    firing_alerts = ""
     if not incident.resolved_at:
-        firing = environment_status.describe_firing_alerts(incident, get_visibility(by))
-    problems = ". ".join(description for description in (breaches, firing) if description)
+        firing_alerts = environment_status.describe_firing_alerts(incident, get_visibility(by))
+    problems = ". ".join(description for description in (breaches, firing_alerts) if description)
     if problems and not anyway:
         raise ApplicationError(
             f"{problems}. {incident.reference} was not resolved. Continue mitigation, or confirm to resolve anyway.",
             code="limit_broken" if breaches else "alert_firing",
             state=incident.state,
             broken=breaches,
-            firing=firing,
+            firing=firing_alerts,
             confirm="anyway",  # the parameter that overrides this error
         )
 
@@ -313,7 +314,7 @@ def resolve(
         record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=note)
     if breaches:
         _record_breaches(incident, by=by)
-    if firing:
+    if firing_alerts:
         record_event(events.RESOLVED_WHILE_FIRING, incident, by=by, incident=incident)
     record_event(events.RESOLVED, incident, by=by, incident=incident)
     if resolved_at:  # an explicit end time differs from the event's timestamp, so log it separately

@@ -44,8 +44,7 @@ def enqueue_for_person(
 ) -> int:
     """Queue a notification for a person, deduplicated by `reason` and channel. Return 1 if it is new, otherwise 0.
 
-    With a `connection`, that provider sends it to the phone `number` or, if that is empty, by email. Without one, the
-    portal emails it or pushes it to `device`. The link redirects through the portal, which records that it was opened.
+    `link_url` is opened through a portal redirect, which records that the notification was read.
     """
     notification_id = new_id()
     notification_fields: NotificationFields = {
@@ -61,13 +60,14 @@ def enqueue_for_person(
         tracking_url = settings.BASE_URL + reverse("communications:message", args=[notification_id])
         text = f"{text}\n\n{tracking_url}"
 
-    if connection is not None:
+    if connection is not None:  # a provider sends it, to the phone `number` or else by email
         notification_fields["recipients"] = [number or person.email]
         dedupe_key = f"{reason}:{person.pk}"
         if number:  # an SMS and a call share one connection
             dedupe_key += f":{channel}"
         return enqueue(connection, text, reason=dedupe_key, subject=subject, **notification_fields)
 
+    # Without a provider, the portal itself emails it or pushes it to `device`.
     with transaction.atomic():
         _, created = Notification.objects.get_or_create(
             organisation_id=person.organisation_id,

@@ -66,7 +66,11 @@ def get_playbook_blocker(definition: Definition, environment: Environment) -> st
     if missing_roles := sorted(definition.required_roles - environment.connected_roles):
         role_names = join_names([ROLES[role] for role in missing_roles], "and")
         return f"Connect {role_names} in {environment} first."
+    return _get_step_blocker(definition, environment)
 
+
+def _get_step_blocker(definition: Definition, environment: Environment) -> str:
+    """Return why a drill's steps need a person, cannot be undone or roll back no release, or ""."""
     drill_steps = DrillSteps(environment)
     drill_definition, _omitted_steps = drill_steps.select(definition)  # only the steps that a drill runs
     for step in drill_definition.steps:
@@ -115,10 +119,11 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
 def get_activity_blocker(drill: Drill, environment: Environment) -> str:
     """Describe an ongoing activity with which the drill could interfere, or return "" if there is none."""
     service_environments = Environment.objects.filter(service=environment.service_id).values("pk")
-    incidents = Incident.objects.active().exclude(drill=drill)
-    if incidents.affecting(environment).exists():
+    # Drills have incidents too. Those block only their own environment, whereas a real one blocks the whole service.
+    other_incidents = Incident.objects.active().exclude(drill=drill)
+    if other_incidents.affecting(environment).exists():
         return "An incident is open in this environment."
-    real_incidents = incidents.filter(drill=None)
+    real_incidents = other_incidents.filter(drill=None)
     if real_incidents.affecting_any(service_environments).exists():
         return "Drills do not start while the service has an open incident."
     if Rollback.objects.filter(environment=environment).exclude(state__in=sorted(FINAL_STATES)).exists():

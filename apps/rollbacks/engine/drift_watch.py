@@ -35,6 +35,7 @@ def check_finished_runs() -> int:
     Returns the number of drift events recorded.
     """
     recently_finished = Rollback.objects.filter(state__in=sorted(FINAL_STATES), finished_at__gt=Now() - WATCH_PERIOD)
+    # A run that never called a provider (`first_call_at`) changed nothing.
     runs = (
         recently_finished.filter(first_call_at__isnull=False, environment__archived_at=None)
         .latest_per_environment()
@@ -48,10 +49,16 @@ def _claim_and_check(rollback: Rollback) -> int:
     is_claimed = attempt_counter.claim_first(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
     if not is_claimed:
         return 0
-    # `process_each` records failures per item. Use it here, after the claim, because the caller's `process_each` would
-    # count a skipped run as a success and forget its failures.
+    # `process_each` keeps a failure count for each item. Wrap only real checks in this call, so that a skipped run does
+    # not count as a success and reset it.
     drift_counts = process_each([rollback], _check_run, lease=MIN_POLL_INTERVAL)
     return sum(drift_counts)
+
+
+def _sets_lasting_state(step: PlannedStep) -> bool:
+    """Return True if the step's result can be compared later, unlike a message or a temporary toggle."""
+    sets_state = step.action.idempotency_class is IdempotencyClass.ABSOLUTE
+    return sets_state and "turns_on" not in step.spec  # "turns_on" marks a toggle that the run turns off again
 
 
 def _check_run(rollback: Rollback) -> int:
@@ -61,11 +68,10 @@ def _check_run(rollback: Rollback) -> int:
     )
     planned_steps = load_planned_steps(rollback)
     drift_count = 0
+    # `position` identifies the step, and `part` one of the items that it changed, such as a flag.
     for position, part in applied_attempts.values_list("position", "part"):
         step = planned_steps[position]
-        # Only lasting state can be compared later, unlike a message or a toggle that the run turned off again.
-        sets_state = step.action.idempotency_class is IdempotencyClass.ABSOLUTE
-        if not sets_state or "turns_on" in step.spec:
+        if not _sets_lasting_state(step):
             continue
         provider_interval = timedelta(seconds=step.provider.min_poll_seconds)
         if provider_interval > MIN_POLL_INTERVAL:  # this provider must be polled less often than runs are checked

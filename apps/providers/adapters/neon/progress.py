@@ -60,6 +60,7 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
         if preserved_branch:
             return _observe_started_restore(access, branch, preserved_branch, identity)
 
+    # Before the first attempt, any activity on the branch is not this step's.
     busy = attempt is not None and not client.is_settled(branch)
     summary = f"Neon is currently updating {branch['name']}." if busy else _describe_last_restore(branch)
     return Observation(ObservedState.OTHER, summary, identity, {"branch": branch["name"]}, in_progress=busy)
@@ -137,6 +138,14 @@ def _describe_last_restore(branch: Record) -> str:
     return f"This step has not restored {branch['name']}. {last_restore_text}."
 
 
+def _get_restore_start(branch: Record, preserved_branch: Record) -> datetime | None:
+    """Return when a restore began: at the branch's last reset, or else when the restore created a branch."""
+    # A snapshot restore creates a new target branch. Any other restore creates the branch that preserves the old state.
+    is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]
+    new_branch = branch if is_snapshot_restore else preserved_branch
+    return parse_timestamp(dig(branch, "last_reset_at")) or parse_timestamp(dig(new_branch, "created_at"))
+
+
 def _observe_started_restore(
     access: ConnectionConfig, branch: Record, preserved_branch: Record, identity: dict[str, str]
 ) -> Observation:
@@ -144,12 +153,8 @@ def _observe_started_restore(
 
     `preserved_branch` holds the state that `branch` had before the restore.
     """
-    # To ignore earlier operations, find when the restore began: at the last reset, or else when it created a branch.
-    # A snapshot restore creates a new target branch. Any other restore creates the preserved branch.
-    is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]
-    new_branch = branch if is_snapshot_restore else preserved_branch
-    started_at = parse_timestamp(dig(branch, "last_reset_at")) or parse_timestamp(dig(new_branch, "created_at"))
-    cutoff = started_at - OPERATION_TIME_TOLERANCE if started_at else None
+    started_at = _get_restore_start(branch, preserved_branch)
+    cutoff = started_at - OPERATION_TIME_TOLERANCE if started_at else None  # ignore operations from before the restore
     operations = _list_branch_operations(access, {branch["id"], preserved_branch["id"]}, cutoff)
 
     readings: dict[str, object] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
