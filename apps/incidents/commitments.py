@@ -75,5 +75,5 @@ def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
             due_at=acknowledgement.due_at,
             completed_at=acknowledged_at,
             evidence=f"Acknowledged by {name}" if acknowledged_at else "",
-            url=f"{reverse('approvals:list')}#debts",
+            url=f"{reverse('approvals:list')}#debts",  # the section that lists pending acknowledgements
         )

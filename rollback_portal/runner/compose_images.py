@@ -40,8 +40,8 @@ class ImageName:
 
     @property
     def key(self) -> str:
-        """The spelling that identifies the image in the engine. A digest takes precedence over a tag."""
-        if not self.repository:
+        """The normalised name by which Docker identifies the image. A digest takes precedence over a tag."""
+        if not self.repository:  # a bare image ID
             return self.digest
         return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
 

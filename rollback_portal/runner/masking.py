@@ -120,8 +120,11 @@ class _SecretStage:
                 start = text.find(form, start + 1)
 
     def _find_unfinished(self, text: str) -> int:
-        """Return where the longest suffix that may be an incomplete secret starts, or the text's length if none."""
-        boundary = len(text)
+        """Return the index from which the text may be the start of a secret, or the text's length if there is none.
+
+        With the secret "hunter2", the result for "pw=hun" is 3.
+        """
+        boundary = len(text)  # the earliest such index so far
         for secret in self._forms:
             first_character = secret[0]
             earliest_start = max(len(text) - len(secret) + 1, 0)  # the suffix must be shorter than the secret

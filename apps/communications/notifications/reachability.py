@@ -51,11 +51,11 @@ def get_pending_approvers(
         roles = []  # a slot without roles accepts any approver, so no role filter applies
 
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
-    holdings = get_eligible_holdings(approval_request, roles).exclude(person__in=voter_ids).order_by("person__name")
+    assignments = get_eligible_holdings(approval_request, roles).exclude(person__in=voter_ids).order_by("person__name")
     roles_by_person: dict[Person, frozenset[str]] = {}
-    for holding in holdings.select_related("role", "person__user", "person__organisation"):
-        earlier_roles = roles_by_person.get(holding.person, frozenset())
-        roles_by_person[holding.person] = earlier_roles | {holding.role.slug}
+    for assignment in assignments.select_related("role", "person__user", "person__organisation"):
+        earlier_roles = roles_by_person.get(assignment.person, frozenset())
+        roles_by_person[assignment.person] = earlier_roles | {assignment.role.slug}
     return roles_by_person
 
 
@@ -64,39 +64,50 @@ def find_unreachable_approvers(
 ) -> UnreachableApprovers | None:
     """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
 
-    Once notifications are queued, their delivery status is used; before that, the approvers' channels. `slot_roles`
-    describes a request that is not yet created. The `viewer` already knows about the request, so they count as reached.
-    Costs two queries if the request is posted in a chat.
+    To preview a request that does not exist yet, pass `slot_roles`: the roles accepted for each required vote.
+    The `viewer` already knows about the request, so they count as reached. Costs two queries if it is posted in a chat.
     """
     deliveries = _list_deliveries(approval_request) if slot_roles is None else []
     if _is_posted_in_channel(approval_request, deliveries):
         return None
     approvers = get_pending_approvers(approval_request, slot_roles)
-    others = [person for person in approvers if person != viewer]
-    if not others:
+    other_approvers = [person for person in approvers if person != viewer]
+    if not other_approvers:
         return None
-
-    if deliveries:
-        reached_ids = {delivery.person_id for delivery in deliveries if not delivery.has_failed}
-        if not reached_ids:
-            text = f"Delivery failed: {deliveries[0].last_error} {_format_call_advice(others)}"
-            return UnreachableApprovers("No approvers were notified.", text, all_unreachable=True)
-    else:
-        subject = approval_request.incident or approval_request
-        channels = RecipientChannels(approvers, subject, approval_request.organisation_id)
-        reached_ids = {person.pk for person in approvers if channels.list_labels(person)}
-        if not reached_ids:
-            text = f"{NO_CHANNEL_MESSAGE} {_format_call_advice(others)}"
-            return UnreachableApprovers("Approvers cannot be notified.", text, all_unreachable=True)
+    reached_ids = _find_reached_ids(approval_request, approvers, deliveries)
+    if not reached_ids:
+        return _build_all_unreachable_warning(other_approvers, deliveries)
 
     reachable = {person: roles for person, roles in approvers.items() if person.pk in reached_ids or person == viewer}
-    roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
-    unreachable = _list_missing_approvers(approvers, reachable, roles_by_slot)
+    if slot_roles is None:
+        slot_roles = [slot.roles for slot in list_open_slots(approval_request)]
+    unreachable = _list_missing_approvers(approvers, reachable, slot_roles)
     if not unreachable:
         return None
     names = join_names([person.name for person in unreachable[:MAX_NAMES_LISTED]], "and")
-    fact = f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified."
-    return UnreachableApprovers(fact, _format_call_advice(unreachable))
+    headline = f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified."
+    return UnreachableApprovers(headline, _format_call_advice(unreachable))
+
+
+def _find_reached_ids(
+    approval_request: ApprovalRequest, approvers: Mapping[Person, frozenset[str]], deliveries: Sequence[DeliveryStatus]
+) -> set[UUID | None]:
+    """Return the IDs of the people whose notification has not failed or, if none is queued yet, who have a channel."""
+    if deliveries:
+        return {delivery.person_id for delivery in deliveries if not delivery.has_failed}
+    subject = approval_request.incident or approval_request
+    channels = RecipientChannels(approvers, subject, approval_request.organisation_id)
+    return {person.pk for person in approvers if channels.list_labels(person)}
+
+
+def _build_all_unreachable_warning(
+    approvers: Sequence[Person], failed_deliveries: Sequence[DeliveryStatus]
+) -> UnreachableApprovers:
+    advice = _format_call_advice(approvers)
+    if failed_deliveries:
+        text = f"Delivery failed: {failed_deliveries[0].last_error} {advice}"
+        return UnreachableApprovers("No approvers were notified.", text, all_unreachable=True)
+    return UnreachableApprovers("Approvers cannot be notified.", f"{NO_CHANNEL_MESSAGE} {advice}", all_unreachable=True)
 
 
 def _is_posted_in_channel(approval_request: ApprovalRequest, deliveries: Sequence[DeliveryStatus]) -> bool:

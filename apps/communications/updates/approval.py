@@ -40,7 +40,7 @@ def get_required_approval(incident: Incident, audience: str) -> PolicyDecision |
     """Return the policy decision for an update to this audience, or None if it needs no approval.
 
     The approval rules of every affected environment apply, including those that the current user cannot see.
-    Callers must take `lock_rules_shared` before the incident's lock, because a rule change waits for votes in progress.
+    Take `lock_rules_shared` before locking the incident, or this can deadlock with a rule change waiting for a vote.
     """
     if audience == Visibility.INTERNAL:
         return None
@@ -119,7 +119,7 @@ def request_approval(
         incident=incident,
         whom=audience_label,
         text=pending_update.text,
-        question=str(pending_update.approval_request.pk),
+        question=str(pending_update.approval_request.pk),  # the stored key for an approval request's ID
     )
     return pending_update.approval_request
 

@@ -179,6 +179,7 @@ def _walk_json(payload: object) -> Iterator[JsonNode]:
         yield node
         children: Iterable[tuple[object, object]] = ()
         if isinstance(node.value, dict):
+            # Keys become nodes of their own, so that they are validated like values.
             stack.extend(JsonNode(path=key, depth=node.depth + 1, value=key) for key in node.value)
             children = node.value.items()
         elif isinstance(node.value, list):

@@ -48,5 +48,5 @@ def render_incident_page(
     form = context.get("form")
     default_status = 422 if isinstance(form, BaseForm) and form.errors else 200
     header_context = build_header_context(incident, tab)
-    page_context = {**context, "incident": incident, "strip": header_context}
+    page_context = {**context, "incident": incident, "strip": header_context}  # templates call the header "strip"
     return render(request, template, page_context, status=status or default_status)

@@ -35,7 +35,7 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
         for playbook, definition, missing_roles in list_with_missing_roles(incident, kind)
         if not missing_roles
     ]
-    if kind == "forward":
+    if kind == "forward":  # rolling forward after a fix
         # Prefer playbooks that resume GitOps, then the shortest, so that a longer hotfix playbook is not the default.
         available.sort(key=lambda option: (not option.definition.resumes_gitops, len(option.definition.steps)))
     else:
@@ -52,17 +52,13 @@ def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | 
 
 
 def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
-    """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none.
-
-    That is the playbook that the deployment names or, if it names none, the service's first that changes the release.
-    """
+    """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none."""
     for playbook, definition in list_available(incident, kind="rollback"):
-        if deployment.playbook:
+        if deployment.playbook:  # the deployment was registered with a specific playbook
             is_selected = playbook.slug == deployment.playbook
-        else:
-            is_selected = not definition.keeps_release and definition.fits.includes_service(
-                incident.service.known_slugs
-            )
+        else:  # use the first playbook for this service that replaces the live release
+            replaces_release = not definition.keeps_release
+            is_selected = replaces_release and definition.fits.includes_service(incident.service.known_slugs)
         if is_selected and playbook.published:
             return playbook.published
     if deployment.playbook:
@@ -98,7 +94,7 @@ def list_with_missing_roles(incident: Incident, kind: str) -> list[tuple[Playboo
             continue
         is_gitops_suspended = environment.host_report.get("gitops_suspended")
         if definition.resumes_gitops and not is_gitops_suspended:
-            continue
+            continue  # there is nothing to resume unless a rollback has suspended Argo CD or Flux
         missing_roles = sorted(definition.required_roles - environment.connected_roles)
         candidates.append((playbook, definition, missing_roles))
     return candidates

@@ -75,10 +75,10 @@ def build_frames(topic: Topic, events: list[Event]) -> list[tuple[int, str | Fra
     relevant_events = [event for event in events if renderer.concerns(event, topic.key)]
     if not relevant_events:
         return []
-    if renderer.serialize_event:
+    if renderer.serialize_event:  # an event feed
         return [(event.seq or 0, renderer.serialize_event(event)) for event in relevant_events]
     latest_seq = events[-1].seq or 0
-    if renderer.render_changes:
+    if renderer.render_changes:  # an HTML topic that can render just the affected parts
         changed_html = renderer.render_changes(topic.key, topic.audience, relevant_events)
         return [(latest_seq, Fragment(changed_html))]
     return [(latest_seq, render_fragment(topic))]

@@ -145,8 +145,8 @@ class Startup:
         self._env["OUTBOUND_ALLOW"] = ",".join(allowed_hosts)
 
     def _prepare_database(self) -> None:
-        """Run the `prepare` command, unless its inputs are unchanged since it last ran."""
-        fingerprint = self._servers.compute_fingerprint(self._env)  # of those inputs; None for an external database
+        """Run the `prepare` command to set up the database, unless the fingerprint of its inputs is unchanged."""
+        fingerprint = self._servers.compute_fingerprint(self._env)  # None for an external database: always prepare it
         if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
             return
         description = "Preparing the database and demo data" if self._is_demo else "Preparing the database"
@@ -165,7 +165,7 @@ class Startup:
 
     def _start_web_and_workers(self) -> str:
         """Start the web server and workers and wait until they are ready. Return the setup URL, if there is one."""
-        setup_link_child = children.build_setup_link(self._data_dir, self._env)
+        setup_link_child = children.build_setup_link(self._data_dir, self._env)  # a process that prints the setup URL
         needs_setup = not self._is_demo and not self._data_dir.was_set_up.exists()
         with timed_step("Starting the web server and workers"):
             self._supervisor.start(children.build_web(self._listen_address, self._env))
@@ -186,8 +186,9 @@ class Startup:
         """Print how to sign in or complete setup, and warn if rollbacks cannot run."""
         startup_seconds = time.monotonic() - self._started_at
         print(f"\nReady after {startup_seconds:.1f}s: {self._env['BASE_URL']}\n", flush=True)
-        if self._is_demo and self._data_dir.sign_ins.exists():
-            print(self._data_dir.sign_ins.read_text(), flush=True)
+        demo_accounts_file = self._data_dir.sign_ins
+        if self._is_demo and demo_accounts_file.exists():
+            print(demo_accounts_file.read_text(), flush=True)
             print(f"To make a rollback fail, open Demo controls: {self._env['BASE_URL']}/demo/controls/\n", flush=True)
         elif setup_url:
             print(f"Complete setup with this one-time link:\n  {setup_url}\n", flush=True)

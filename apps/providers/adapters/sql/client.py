@@ -220,11 +220,11 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
             user=access.settings.get("user", ""),
             password=password,
             autocommit=True,
-            prepare_threshold=None,
+            prepare_threshold=None,  # disables prepared statements
             application_name="rollback-portal",
             sslmode=tls_mode,
             sslrootcert=ca_path if tls_mode == "verify-full" else "",
-            gssencmode="disable",
+            gssencmode="disable",  # GSSAPI encryption would take precedence over TLS
             sslcert="",
             sslkey="",
             options=access.settings.get(AS_OF_SETTING, ""),  # set only to read a past state of a Neon database
@@ -284,7 +284,8 @@ def execute_statement(connection: Connection, statement: str) -> pq.abc.PGresult
     result = connection.pgconn.exec_params(statement.encode(), None)
     if result.status in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK, pq.ExecStatus.EMPTY_QUERY):
         return result
-    if result.status == pq.ExecStatus.FATAL_ERROR and connection.pgconn.status == pq.ConnStatus.OK:
+    is_connected = connection.pgconn.status == pq.ConnStatus.OK
+    if result.status == pq.ExecStatus.FATAL_ERROR and is_connected:  # libpq's status for an ordinary SQL error
         raise psycopg.errors.error_from_result(result)
     raise psycopg.OperationalError("connection closed")
 
