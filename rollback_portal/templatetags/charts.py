@@ -200,9 +200,7 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
     for index, event in enumerate(events):
         x = frame.x(event["at"])  # percent
         x_px = x * chart_width / 100
-        suffix = event.get("rest", "")  # optional text after the label
-        label_length = len(f"{event['label']} {suffix} 00:00")  # "00:00" stands for the event's time
-        label_width = CHARACTER_WIDTH_PX * label_length + LABEL_PADDING_PX
+        label_width = _estimate_label_width(event)
 
         # Put the label to the left of its marker if it would otherwise run into the next event.
         is_last = index == len(events) - 1
@@ -218,6 +216,13 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
             free_from[position.row] = x_px + used_width
         markers.append(_render_event_marker(event, x, position, frame))
     return mark_safe("".join(markers))  # noqa: S308  # nosec B308 B703 # joined from escaped pieces
+
+
+def _estimate_label_width(event: Mapping[str, Any]) -> float:
+    """Return the approximate width in pixels of an event's label, including its time."""
+    suffix = event.get("rest", "")  # optional text after the label
+    character_count = len(f"{event['label']} {suffix} 00:00")
+    return CHARACTER_WIDTH_PX * character_count + LABEL_PADDING_PX
 
 
 def _place_label(

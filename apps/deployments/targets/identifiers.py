@@ -32,16 +32,7 @@ def get_by_identifier(environment: Environment, text: str, *, query_host: bool =
     back or known bad. With `query_host`, this may call the hosting provider and store a deployment that only the
     provider has, so do not call it in a transaction.
     """
-    # `confirmed=False` marks a registration that the hosting provider did not confirm. Those are the last resort.
-    matches = resolving.find_deployments(environment.deployments.exclude(confirmed=False), text)
-    if not matches and query_host:
-        matches = _discover(environment, text)
-    unconfirmed = resolving.find_deployments(environment.deployments.filter(confirmed=False), text)
-    if matches:
-        # An unconfirmed deployment of the same version may be a different build. Add it to the ambiguity check.
-        matches = matches + _list_rival_claims(unconfirmed, text)
-    else:
-        matches = unconfirmed
+    matches = _find_matches(environment, text, query_host=query_host)
     if not matches:
         raise InvalidInputError("target: no matching deployment found.", code="unknown_reference", field="target")
 
@@ -55,6 +46,19 @@ def get_by_identifier(environment: Environment, text: str, *, query_host: bool =
         return is_live, is_faulty
 
     return min(matches, key=get_drawbacks)
+
+
+def _find_matches(environment: Environment, text: str, *, query_host: bool) -> list[Deployment]:
+    """Return the deployments that `text` could name, preferring those that the hosting provider has not disputed."""
+    # `confirmed=False` marks a registered deployment that the hosting provider did not confirm.
+    matches = resolving.find_deployments(environment.deployments.exclude(confirmed=False), text)
+    if not matches and query_host:
+        matches = _discover(environment, text)
+    unconfirmed = resolving.find_deployments(environment.deployments.filter(confirmed=False), text)
+    if not matches:
+        return unconfirmed
+    # An unconfirmed deployment of the same version may be a different build, which makes the name ambiguous.
+    return matches + _list_rival_claims(unconfirmed, text)
 
 
 def _require_unambiguous(text: str, matches: list[Deployment]) -> None:
@@ -84,14 +88,14 @@ def list_unstored_releases(environment: Environment) -> list[HostedDeployment]:
     candidates = list_candidates(environment, report)  # pairs the provider's entries with stored deployments
     # That pairing omits deployments that were registered but not yet checked with the provider (`confirmed=None`).
     unchecked = environment.deployments.filter(confirmed=None, reference__in=report.deployments)
-    stored_references = set(unchecked.values_list("reference", flat=True))
+    unchecked_references = set(unchecked.values_list("reference", flat=True))
 
     releases = []
     for candidate in candidates:
         hosted = candidate.hosted
         if hosted is None or hosted.reference == report.live.reference:
             continue
-        has_unchecked_row = any(reference in stored_references for reference in hosted.references)
+        has_unchecked_row = any(reference in unchecked_references for reference in hosted.references)
         is_stored = candidate.deployment is not None or has_unchecked_row
         if not is_stored and can_serve_again(hosted):
             releases.append(replace(hosted, version=infer_version(hosted.reference, hosted)))

@@ -64,7 +64,12 @@ class TriageForm(forms.Form):
         }
         is_submitted = "wrong" in params  # the symptom field ("What is wrong?") is part of every submission
         super().__init__(params if is_submitted else None, initial=initial, auto_id="advice_%s")
+        self._set_choices(percent_thresholds, error_thresholds, fix_thresholds)
 
+    def _set_choices(
+        self, percent_thresholds: Sequence[float], error_thresholds: Sequence[float], fix_thresholds: Sequence[float]
+    ) -> None:
+        """Set the choices for what is wrong, the percentage of users affected, the error rate and the time to fix."""
         symptom_choices = [(str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom]
         percent_choices = reversed(_build_range_choices(percent_thresholds))
         error_rate_choices = reversed(_build_range_choices(error_thresholds))

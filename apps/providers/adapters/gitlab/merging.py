@@ -31,11 +31,7 @@ MERGE_FAILURE_KEY = "why it is not merged"
 
 
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
-    """Report whether the merge request is merged.
-
-    `identity` has the facts that are compared to detect outside changes. A merge error or a failed pipeline goes into
-    `readings`, which makes verification fail.
-    """
+    """Report whether the merge request is merged. `identity` is compared between reads to detect outside changes."""
     merge_request = _find_merge_request(access, call)
     if merge_request is None:
         summary = f"No merge request found for {_describe_target(call)} yet. The step will check again when it runs."
@@ -50,7 +46,11 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     if state == "closed":
         summary = f"Merge request !{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, summary, identity={"merged": "closed"})
+    return _observe_open(merge_request, number, title)
 
+
+def _observe_open(merge_request: object, number: int, title: str) -> Observation:
+    """Report why an open merge request is not merged yet. A `MERGE_FAILURE_KEY` reading makes verification fail."""
     identity = {"merged": "no", "head": refs.require_text(merge_request, "sha", expected="a merge request")}
     if merge_error := sanitise_text(dig(merge_request, "merge_error")):
         return Observation(
@@ -104,8 +104,15 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     project = read_prerequisite(partial(get_project, access))
     if dig(project, "merge_trains_enabled"):
         return _add_to_merge_train(access, attempt, details, body)
+    return _merge_directly(access, attempt, number, details, body)
+
+
+def _merge_directly(
+    access: ConnectionConfig, attempt: AttemptContext, number: int, details: object, body: dict[str, object]
+) -> Outcome:
+    """Merge without a merge train, now or when the pipeline passes. `details` is GitLab's merge request object."""
     if dig(details, "head_pipeline", "status") in RUNNING_STATUSES:
-        body |= {"auto_merge": True, "merge_when_pipeline_succeeds": True}  # its names since and before GitLab 17.11
+        body |= {"auto_merge": True, "merge_when_pipeline_succeeds": True}  # GitLab before 17.11 needs the second
 
     response = send_write(access, attempt, "PUT", f"/merge_requests/{number}/merge", body)
     if not response.ok:
@@ -126,7 +133,7 @@ def _add_to_merge_train(
     """Add the merge request to the merge train, immediately or when its own pipeline passes."""
     number = dig(merge_request, "iid")
     if dig(merge_request, "head_pipeline", "status") in RUNNING_STATUSES:
-        body |= {"auto_merge": True, "when_pipeline_succeeds": True}  # its names since and before GitLab 17.11
+        body |= {"auto_merge": True, "when_pipeline_succeeds": True}  # GitLab before 17.11 needs the second
     response = send_write(access, attempt, "POST", f"/merge_trains/merge_requests/{number}", body)
     if response.status not in (201, 202):
         return _build_merge_failure(access, response, merge_request)

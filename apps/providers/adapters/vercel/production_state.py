@@ -76,17 +76,16 @@ class ProductionState:
         After a rollback, Vercel stops assigning production domains to new releases until one is promoted.
         """
         job = self.job  # Vercel's latest rollback or promotion
-        rollback_job = job if job and job.kind == "rollback" else None
-        has_job_taken_effect = job is not None and (job.in_progress or job.status == "succeeded")
-        if has_job_taken_effect:  # even if some domains never move
-            if rollback_job is None:  # a promotion lifts the pin
+        # A running or successful job decides, even if some domains never move.
+        if job is not None and (job.in_progress or job.status == "succeeded"):
+            if job.kind != "rollback":  # a promotion lifts the pin
                 return None
-            return ProductionPin(rollback_job.target, rollback_job.requested_at, self.reason)
+            return ProductionPin(job.target, job.requested_at, self.reason)
 
         # The job failed, was skipped or is no longer reported, so rely on the project's own record of a rollback.
         reference = self.live.reference
-        if not reference and rollback_job:
-            reference = rollback_job.target
+        if not reference and job and job.kind == "rollback":
+            reference = job.target
         if self.rolled_back_at and reference:
             return ProductionPin(reference, self.rolled_back_at, self.reason)
         return None
