@@ -43,8 +43,14 @@ def covers(approval_request: ApprovalRequest, service_id: UUID, name: ReleaseNam
         return True
     if not is_same_commit(resolve_commit(service_id, approved), resolve_commit(service_id, name)):
         return False
+    return _covers_build(service_id, approved, name)
 
-    # The commits match. If the request named a label with known images, it covers only those images.
+
+def _covers_build(service_id: UUID, approved: ReleaseName, name: ReleaseName) -> bool:
+    """Return whether an approval for the release `approved` extends to `name`, which has the same commit.
+
+    Approving a commit hash covers all its builds. Approving a tag covers only the tag's images, if any are known.
+    """
     approved_digests = {digest for digest in _list_digests(service_id, approved) if digest}
     if approved.commit_hash or not approved_digests:
         return True

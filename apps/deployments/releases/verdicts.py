@@ -153,6 +153,15 @@ def build_has_verdict_filter() -> Q:
     return Q(Precompiled(Deployment, _build_has_verdict_condition, BooleanField()))
 
 
+def _build_other_build_condition(is_rolled_back: Q) -> Exists:
+    """Match deployments that are blocked because another build of their commit was rolled back or is known bad."""
+    same_commit = Deployment.objects.filter(_build_same_commit_filter())
+    this_release = Q(pk=OuterRef(OuterRef("release")))  # of the deployment being tested, two subqueries up
+    rollback_blocks_it = is_rolled_back & Q(Exists(_select_rolled_back_builds().filter(this_release)))
+    known_bad_mark_blocks_it = Q(good=False) & Q(Exists(_select_known_bad_builds().filter(this_release)))
+    return Exists(same_commit.filter(rollback_blocks_it | known_bad_mark_blocks_it))
+
+
 def _build_has_verdict_condition() -> Q:
     """Match deployments that are rolled back or known bad: directly, through their release or through their commit."""
     # The deployment itself. `good` is nullable, so the null check keeps the condition from evaluating to SQL NULL.
@@ -164,12 +173,7 @@ def _build_has_verdict_condition() -> Q:
     same_release = Deployment.objects.filter(release=OuterRef("release"))
     has_release_verdict = Exists(same_release.filter(Q(good=False) | is_rolled_back))
 
-    # A deployment of another build of the same commit, if its verdict extends to this build.
-    same_commit = Deployment.objects.filter(_build_same_commit_filter())
-    this_release = Q(pk=OuterRef(OuterRef("release")))  # of the deployment being tested, two subqueries up
-    is_rolled_back_build = is_rolled_back & Q(Exists(_select_rolled_back_builds().filter(this_release)))
-    is_known_bad_build = Q(good=False) & Q(Exists(_select_known_bad_builds().filter(this_release)))
-    has_build_verdict = Exists(same_commit.filter(is_rolled_back_build | is_known_bad_build))
+    has_build_verdict = _build_other_build_condition(is_rolled_back)
     return has_own_mark | Q(has_release_verdict) | Q(has_build_verdict)
 
 
@@ -268,8 +272,10 @@ def _build_service_wide_filter() -> Q:
     is_build_fault = Exists(Deployment.objects.filter(_build_same_commit_filter(), pk=OuterRef("rolled_back_to")))
     build_reached_production = Exists(served.filter(release=OuterRef("release")))
     commit_reached_production = Exists(served.filter(_build_same_commit_filter()))
-    is_fault_unreleased = Q(~build_reached_production) & (Q(is_build_fault) | Q(~commit_reached_production))
-    return in_production | (Q(rolled_back_for_incident=True) & is_fault_unreleased)
+    # If only the build is faulty, other builds of its commit in production do not count.
+    code_is_unaffected_in_production = Q(is_build_fault) | Q(~commit_reached_production)
+    fault_never_reached_production = Q(~build_reached_production) & code_is_unaffected_in_production
+    return in_production | (Q(rolled_back_for_incident=True) & fault_never_reached_production)
 
 
 def _build_same_commit_filter() -> Q:

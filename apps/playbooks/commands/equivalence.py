@@ -68,7 +68,7 @@ def is_equivalent(script: Script, index: int, surroundings: Surroundings) -> boo
 
 
 def have_same_subject(script: Script, index: int, other_index: int) -> bool:
-    """Return whether one action does the work of both invocations, such as two ways to roll back one workload."""
+    """Return whether two of the script's commands act on the same resource, so that one action can replace both."""
     match = script.matches[index]
     other = script.matches[other_index]
     if match.declaration.provider is not other.declaration.provider:
@@ -80,8 +80,8 @@ def have_same_subject(script: Script, index: int, other_index: int) -> bool:
 
     compared_fields = match.values.keys() & other.values.keys()
     if match.declaration.action.serves_traffic:
-        # The action is a rollback. Ignore differing revisions, because it uses the incident's target, and differing
-        # list fields such as workloads, because its connection can list several.
+        # These commands are rollbacks. They may name different revisions, because the action uses the incident's
+        # target instead. They may also list different workloads, because one action can roll back several.
         list_fields = set(_iter_listed_fields(match)) & set(_iter_listed_fields(other))
         compared_fields -= REVISION_FIELDS | list_fields
     return all(match.values[name] == other.values[name] for name in compared_fields)
@@ -108,26 +108,30 @@ def _list_earlier(script: Script, index: int, surroundings: Surroundings) -> lis
     return [*earlier, *script.invocations[:index]]
 
 
-def _is_plain_script(script: Script, index: int, surroundings: Surroundings) -> bool:
-    """Return whether the command runs a script whose name says that it changes something, such as `db:rollback`.
+def _is_called_with_options(match: Match, scripts: Sequence[Script]) -> bool:
+    """Return whether any of the scripts has a command with the same arguments as `match`, plus extra options."""
+    for script in scripts:
+        if any(call.values == match.values and call.other_options for call in script.matches.values()):
+            return True
+    return False
 
-    It must have no options or environment variables. Nor may this or a nearby step run the same script with options,
-    because the call without them may then be only a preview.
-    """
+
+def _is_plain_script(script: Script, index: int, surroundings: Surroundings) -> bool:
+    """Return whether the command runs a task such as `db:rollback`, without options or environment variables."""
     match = script.matches[index]
     invocations_so_far = script.invocations[: index + 1]
-    if any(ASSIGNMENT_RE.match(invocation.text) for invocation in invocations_so_far):
+    sets_variables = any(ASSIGNMENT_RE.match(invocation.text) for invocation in invocations_so_far)
+    if sets_variables:
         return False
 
+    # Nearby steps count too: if one runs the task with options, the call without them may be only a preview.
     nearby_scripts = [step.script for step in (*surroundings.before, *surroundings.after)]
-    for candidate in [script, *nearby_scripts]:
-        for call in candidate.matches.values():
-            if call.values == match.values and call.other_options:
-                return False
+    if _is_called_with_options(match, [script, *nearby_scripts]):
+        return False
 
     script_name = script.invocations[index].words[-1]
     slug = re.sub(r"[^a-z0-9]+", "-", script_name.lower())  # "db:rollback" becomes "db-rollback"
-    return bool(CHANGING_SCRIPT_RE.fullmatch(slug))
+    return bool(CHANGING_SCRIPT_RE.fullmatch(slug))  # the name must say that the task changes something
 
 
 def _enters_scratch_directory(invocations: Sequence[Invocation]) -> bool:
@@ -163,7 +167,7 @@ def _changes_release(script: Script, index: int, surroundings: Surroundings) -> 
         return True
     for step in surroundings.before:  # nearest first
         restarts_services = any(match.declaration.command.also_restarts for match in step.script.matches.values())
-        if restarts_services:
+        if restarts_services:  # that restart has already picked up any earlier change
             return False
         if _shows_release_change(step.script, range(len(step.script.invocations))):
             return True

@@ -71,7 +71,7 @@ def _needs_fallback(rollback: Rollback, step: Step) -> bool:
 
 
 def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
-    """Return the proposal URL, prefilled with the incident, inputs of the same name and the reason."""
+    """Return the URL for proposing the fallback `playbook`, with its inputs prefilled from the failed rollback."""
     assert playbook.published is not None
     run_inputs = {name: format_input(value) for name, value in rollback.inputs.items()}
     prefill = {"reason": rollback.reason[:MAX_URL_INPUT_LENGTH], **run_inputs}
@@ -86,13 +86,8 @@ def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
     return f"{reverse('rollbacks:new')}?{urlencode(params)}"
 
 
-def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequence[Step]) -> bool:
-    """Return whether to recommend the fallback `playbook` instead of retrying the failed rollback's playbook.
-
-    It is recommended in two cases:
-    - The rollback applied its changes and they did not work. A provider error does not count as that.
-    - The same playbook has failed in another run for this incident, and the fallback is known not to roll back data.
-    """
+def _had_ineffective_changes(rollback: Rollback, failed_steps: Sequence[Step]) -> bool:
+    """Return True if the rollback applied its changes and they did not work. A provider error does not show that."""
     run_applied_changes = rollback.steps.filter(applied_at__isnull=False).exclude(role__in=MESSAGE_ROLES).exists()
     for step in failed_steps:
         has_provider_error = step.cause is not None
@@ -101,10 +96,19 @@ def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequenc
         is_check_of_changes = step.kind == "check" and run_applied_changes
         if step.applied_at or is_check_of_changes:
             return True
+    return False
 
+
+def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequence[Step]) -> bool:
+    """Return whether to recommend the fallback `playbook` instead of retrying the failed rollback's playbook."""
+    if _had_ineffective_changes(rollback, failed_steps):
+        return True
+
+    # Otherwise, recommend it only after a repeated failure, and only if it cannot roll back data.
     assert playbook.published is not None
     recovery = get_definition(playbook.published).recovery
-    if recovery is None or recovery.reach == RollbackScope.DATA:
+    may_roll_back_data = recovery is None or recovery.reach == RollbackScope.DATA
+    if may_roll_back_data:
         return False
     same_playbook = Rollback.objects.filter(
         incident_id=rollback.incident_id, revision__playbook_id=rollback.revision.playbook_id
