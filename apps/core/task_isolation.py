@@ -80,9 +80,9 @@ class FailureTracker:
         }
 
     def record_failure(self, item: str, error: Exception, lease: timedelta) -> None:
-        """Count a failure. A persistent one backs off by a second per failure, unless the database was unreachable.
+        """Count an item's failure. If it keeps failing, delay its retry by a second per failure, except in an outage.
 
-        A claimed item is hidden from the task for `lease`, so its record is retained until it can have reappeared.
+        `lease` is how long the item stays out of the task's queue. The record must outlive that to keep its count.
         """
         previous = self.failures.get(item)
         count = previous.count + 1 if previous else 1
@@ -226,7 +226,10 @@ def start_thread(function: Callable[[], Result], *, name: str) -> Future[Result]
 
 
 def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -> list[Item]:
-    """Evaluate an unsliced queryset, leaving out each row that cannot be loaded and recording it as a failure."""
+    """Evaluate an unsliced queryset, leaving out each row that cannot be loaded and recording it as a failure.
+
+    `lease` is how long a claimed row stays out of the queryset. Its failure record is retained meanwhile.
+    """
     name_prefix = f"load {queryset.model._meta.label} "
 
     def load_row(row_id: object) -> list[Item]:

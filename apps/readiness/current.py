@@ -113,9 +113,9 @@ def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownRea
         return UnknownReason.NOT_CHECKED
     if not row.results:
         return UnknownReason.CHECK_FAILED
-    # Workers regularly look for changes to the check's inputs, and record that in `inputs_checked_at`.
-    # `first_requested_at` is set while a recheck is pending.
-    if not is_recent(row.inputs_checked_at, now, MAX_UNMONITORED_TIME):
+    # Workers regularly look for changes to the check's inputs. A recheck is pending since `first_requested_at`, if set.
+    are_inputs_monitored = is_recent(row.inputs_checked_at, now, MAX_UNMONITORED_TIME)
+    if not are_inputs_monitored:
         return UnknownReason.RECHECK_OVERDUE if row.first_requested_at else UnknownReason.NOT_MONITORED
     max_delay = MAX_RECHECK_DELAY if row.is_urgent else MAX_BULK_RECHECK_DELAY
     if row.first_requested_at and not is_recent(row.first_requested_at, now, max_delay):

@@ -109,15 +109,9 @@ def set_calendar(
     region = region.strip()
     if region:
         _get_public_holidays(region)  # raises for an unknown region
-    if len(closed) + len(extra_working_days) > MAX_CUSTOM_DAYS:
-        raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
-    if any(len(name) > 120 or not is_printable(name) for _, name in closed):
-        raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
+    _validate_custom_days(closed, extra_working_days)
     closed_names_by_day = dict(closed)
     unique_working_days = list(dict.fromkeys(extra_working_days))
-    conflicting_days = [day for day in unique_working_days if day in closed_names_by_day]
-    if conflicting_days:
-        raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
 
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holiday_region = region
@@ -132,6 +126,18 @@ def set_calendar(
         WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(days_off), worked=len(working_days)
     )
     return get_calendar(organisation)
+
+
+def _validate_custom_days(closed: Sequence[tuple[date, str]], extra_working_days: Sequence[date]) -> None:
+    """Raise InvalidInputError for too many days, an invalid name for a day off, or a day that is in both lists."""
+    if len(closed) + len(extra_working_days) > MAX_CUSTOM_DAYS:
+        raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
+    if any(len(name) > 120 or not is_printable(name) for _, name in closed):
+        raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
+    closed_days = {day for day, _name in closed}
+    conflicting_days = [day for day in extra_working_days if day in closed_days]
+    if conflicting_days:
+        raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
 
 
 def _get_public_holidays(region: str) -> holidays.HolidayBase:

@@ -133,10 +133,11 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
         if decisive.verification.state != VerificationState.FAILED or _is_marked_good_by_user(decisive):
             continue
         if is_visible(decisive, visibility):
-            location = f"{decisive.environment.name}. {decisive.verification.reason}"
+            warning = f"{resolution.name} failed verification in {decisive.environment.name}. "
+            warning += decisive.verification.reason
         else:
-            location = "another environment."
-        warnings.append(f"{resolution.name} failed verification in {location}".strip())
+            warning = f"{resolution.name} failed verification in another environment."
+        warnings.append(warning.strip())
     return list(dict.fromkeys(warnings))
 
 
@@ -167,30 +168,35 @@ def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
 
     The result is UNIDENTIFIED if the name could mean several commits, or several builds with different results.
     """
-    name = resolution.name
-    matches = resolution.matches
-    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest  # unlike "latest" or a branch
-    if not matches and not has_stable_identifier:
-        return _Outcome(RequirementState.UNIDENTIFIED)
-    commits = {get_commit(match) for match in matches}
-    commits.discard("")
-    if len(commits) > 1 and not is_one_image(name, matches):  # several commits can produce an identical image
+    if _is_ambiguous(resolution):
         return _Outcome(RequirementState.UNIDENTIFIED)
 
     # If `source` ran a different image of this code, do not assume that its deployments without a digest are this one.
     # The detail follows the sentence "It was never deployed there."
     if any(build.environment_id == source.pk for build in resolution.other_builds):
         return _Outcome(RequirementState.NEVER_DEPLOYED, "Only another image of the same code was.")
-    in_source = [match for match in matches if match.environment_id == source.pk]
+    in_source = [match for match in resolution.matches if match.environment_id == source.pk]
     if not in_source:
         return _Outcome(RequirementState.NEVER_DEPLOYED)
 
-    builds = [in_source] if is_one_image(name, matches) else _group_by_release(in_source)
-    outcomes = [_get_outcome(_select_decisive(deployments)) for deployments in builds]
+    is_matched_by_digest = is_one_image(resolution.name, resolution.matches)
+    deployments_per_build = [in_source] if is_matched_by_digest else _group_by_release(in_source)
+    outcomes = [_get_outcome(_select_decisive(deployments)) for deployments in deployments_per_build]
     states = {outcome.state for outcome in outcomes}
     if len(states) > 1:
         return _Outcome(RequirementState.UNIDENTIFIED, "It matches several builds there, with different results.")
     return outcomes[0]
+
+
+def _is_ambiguous(resolution: Resolution) -> bool:
+    """Return True if the release name could stand for several different versions of the code."""
+    name = resolution.name
+    has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest  # unlike "latest" or a branch
+    if not resolution.matches:
+        return not has_stable_identifier
+    commits = {get_commit(match) for match in resolution.matches}
+    commits.discard("")
+    return len(commits) > 1 and not is_one_image(name, resolution.matches)  # several commits can build the same image
 
 
 def _get_outcome(deployment: Deployment) -> _Outcome:
@@ -232,6 +238,7 @@ def _group_by_release(deployments: Sequence[Deployment]) -> list[list[Deployment
 
 def _is_marked_good_by_user(deployment: Deployment) -> bool:
     """Return True if a user marked the deployment as known good, and it has not failed verification since."""
+    # `good` can also be set at registration, so look for the audit event of a user's mark.
     marks = Event.objects.filter(
         organisation_id=deployment.organisation_id,
         kind=events.MARKED_GOOD.name,
@@ -265,9 +272,11 @@ def _has_served(deployment: Deployment, environment: Environment) -> bool:
     """Return True if the deployment has been live in the environment. False if the provider does not list it."""
     if deployment.environment_id != environment.pk or deployment.confirmed is False:
         return False
-    # Imported history was never observed live and has no `served_at`. Recognise it by a successor that went live
-    # between its deployment and the creation of its row, which rules out a build that is merely awaiting promotion.
-    successors = environment.live_periods.filter(
+    if deployment.served_at is not None:
+        return True
+    # Imported history has no `served_at`. Such a deployment was recorded only after a later release had gone live,
+    # unlike a new build that is still awaiting promotion.
+    later_periods = environment.live_periods.filter(
         started_at__gt=deployment.deployed_at, started_at__lte=deployment.created_at
     )
-    return deployment.served_at is not None or successors.exists()
+    return later_periods.exists()

@@ -112,14 +112,14 @@ def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
         for role in provider.roles:
             for check in provider.checks:
                 if provider.offers(role, check):
-                    use = f"{role}.{get_standard_name(check.name)}"
-                    checks.setdefault(use, []).append(ProviderCheck(provider, check))
+                    check_id = f"{role}.{get_standard_name(check.name)}"
+                    checks.setdefault(check_id, []).append(ProviderCheck(provider, check))
             for action in provider.actions:
                 if role in READ_ONLY_ROLES or not provider.offers(role, action):
                     continue
-                use = f"{role}.{get_standard_name(action.name)}"
+                action_id = f"{role}.{get_standard_name(action.name)}"
                 provider_action = ProviderAction(provider.slug, provider.name, action, reports_loss=previews_data_loss)
-                actions.setdefault(use, []).append(provider_action)
+                actions.setdefault(action_id, []).append(provider_action)
     return Catalogue(_freeze_sorted(actions), checks_by_use=_freeze_sorted(checks))
 
 
