@@ -124,7 +124,7 @@ def _seed_team(
     if team.slug in BREAK_GLASS_TEAMS:
         organisation.break_glass_allowed = True
         organisation.save(update_fields=["break_glass_allowed"])
-    if team.slug == "pulse":
+    if team.slug == "pulse":  # this team demonstrates automatic incident detection
         _enable_signals(environment, people)
 
 
@@ -329,7 +329,11 @@ def _update_team(team: Team, organisation: Organisation, simulator_info: Simulat
     has_profile = bool(organisation.holiday_region)  # applying a team profile sets the region
     if not has_profile:
         team_profiles.backfill_profile(organisation)
+    _update_site_urls(team, organisation, simulator_info)
 
+
+def _update_site_urls(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:
+    """Point the public URLs of the team's environments at the simulated site's current address."""
     path = simulator_info["site"]["organisations"][organisation.slug]["objects"]["path"]
     base_url = simulator_info["site"]["base_url"]
     Environment.objects.filter(organisation=organisation, kind="production").update(public_url=base_url + path)

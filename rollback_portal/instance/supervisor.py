@@ -237,7 +237,8 @@ class Supervisor:
             if supervised.is_alive:
                 continue
             if supervised.restart_at is None:
-                if now - supervised.started_at > BACKOFF_RESET_SECONDS:
+                ran_stably = now - supervised.started_at > BACKOFF_RESET_SECONDS
+                if ran_stably:
                     supervised.backoff = MIN_BACKOFF_SECONDS
                 supervised.schedule_restart()
                 print_message(
@@ -268,7 +269,7 @@ class Supervisor:
         deadline = time.monotonic() + SHUTDOWN_TIMEOUT_SECONDS
         for stage in range(len(children.SHUTDOWN_STAGES)):
             members = [member for member in self._children.values() if member.is_alive and _get_stage(member) == stage]
-            # A child may keep serving for a while after its stop signal. That time extends the deadline.
+            # A child may keep serving for a while after its stop signal (its lame duck period), so allow for that.
             lame_duck_seconds = max((member.child.lame_duck_seconds for member in members), default=0.0)
             deadline += lame_duck_seconds
             remaining = deadline - time.monotonic()

@@ -172,14 +172,14 @@ class DynamicForm(forms.Form):
     def _get_node_value(self, node: LayoutNode, path: str) -> Any:
         """Return a node's cleaned data as a playbook value. `path` is its location in the playbook."""
         node.path = path  # `add_problems` later finds the node's field by this path
-        if node.spec.kind == "rule":
+        if node.spec.kind == "rule":  # an approval rule
             return self._get_rule_value(node, path)
         if node.spec.kind == "group":
             members = {
                 child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in node.children
             }
             return {name: value for name, value in members.items() if has_value(value)} or None
-        if node.spec.kind == "named":
+        if node.spec.kind == "named":  # rows that are keyed by name
             return self._get_named_rows_value(node, path)
         if node.spec.kind == "rows":
             return self._get_rows_value(node, path)
@@ -267,10 +267,11 @@ def _map_paths_to_fields(layout: list[LayoutNode]) -> dict[str, str]:
     """Return the name of the form field for each playbook path. A container maps to its first field."""
     field_by_path = {}
     for node in layout:
-        nested = _map_paths_to_fields([*node.children, *node.rows])
-        if node.path and node.control is not None:
+        descendant_fields = _map_paths_to_fields([*node.children, *node.rows])
+        is_form_field = node.control is not None
+        if node.path and is_form_field:
             field_by_path[node.path] = node.name
-        elif node.path and nested:
-            field_by_path[node.path] = next(iter(nested.values()))
-        field_by_path |= nested
+        elif node.path and descendant_fields:
+            field_by_path[node.path] = next(iter(descendant_fields.values()))
+        field_by_path |= descendant_fields
     return field_by_path

@@ -262,8 +262,10 @@ class Convex(Provider):
         )
 
     def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that undoes a pause or resume, or None if the `baseline` state shows nothing to undo."""
-        if call.action not in DESIRED_STATE_BY_ACTION or baseline.state is not ObservedState.OTHER:
+        """Return the call that undoes a pause or resume, or None. `baseline` was observed before the step ran."""
+        is_pause_or_resume = call.action in DESIRED_STATE_BY_ACTION
+        was_in_other_state = baseline.state is ObservedState.OTHER  # neither already as desired, nor unreadable
+        if not is_pause_or_resume or not was_in_other_state:
             return None
         if baseline.readings["state"] not in (pause.PAUSED, pause.RUNNING):
             return None  # no action restores a disabled or suspended deployment

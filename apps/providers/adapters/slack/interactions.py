@@ -124,18 +124,16 @@ def _build_permalink(payload: Mapping[str, object], ts: str) -> str:
 def _resolve_tenant(
     payload: Mapping[str, object], enterprise_paths: Paths, workspace_paths: Paths
 ) -> tuple[str, tuple[str, ...]]:
-    """Return the ID of the Slack organisation that the user acts in, and its workspace IDs if it is an enterprise.
+    """Return the user's enterprise ID and its workspace IDs or, outside an enterprise, their workspace ID and ().
 
-    The paths say where the payload may have each kind of ID, in order of preference. An enterprise ID wins, because the
-    workspace that Slack reports for one user varies between commands and buttons. Otherwise the user's own workspace is
-    used, which for a guest belongs to another company.
+    The paths say where the payload may have each kind of ID, in order of preference.
     """
     enterprise_ids = _collect_values(payload, enterprise_paths)
     workspace_ids = _collect_values(payload, workspace_paths)
-    if enterprise_ids:
+    if enterprise_ids:  # preferred, because the workspace reported for one user varies between commands and buttons
         unique_workspace_ids = tuple(dict.fromkeys(workspace_ids))
         return enterprise_ids[0], unique_workspace_ids
-    tenant_id = workspace_ids[0] if workspace_ids else ""
+    tenant_id = workspace_ids[0] if workspace_ids else ""  # for a guest, this is another company's workspace
     return tenant_id, ()
 
 

@@ -54,6 +54,7 @@ def _check_member(member: Member, *, is_selector: bool, is_primary: bool) -> lis
 def _check_cron_job(member: Member) -> list[Finding]:
     """Return an error for each missing permission: patching the CronJob and listing its Jobs."""
     ref = member.workload.ref
+    # (verb, resource, object name). Listing applies to no particular object.
     required_permissions = (("patch", CRON_JOB.plural, ref.name), ("list", "jobs", ""))
     findings = []
     for verb, plural, name in required_permissions:
@@ -64,14 +65,14 @@ def _check_cron_job(member: Member) -> list[Finding]:
 
 
 def _check_releases(access: ConnectionConfig, members: Sequence[Member]) -> list[Finding]:
-    """Report the live release, and plan a rollback to the previous one. Raises ProviderError."""
+    """Report a workload group's live release, and whether it could roll back one release. Raises ProviderError."""
     live = group_releases.live(access)
     if live.moving_to:
         findings = [Finding("warning", live.stuck_reason or f"A rollout is in progress ({live.source}).", "live")]
     else:
         findings = [Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live")]
 
-    primary = members[0]
+    primary = members[0]  # the workload whose revisions define the group's releases
     previous = next((release for release in reversed(primary.history) if release is not primary.current), None)
     if previous is None:
         return findings
