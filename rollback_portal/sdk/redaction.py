@@ -50,12 +50,17 @@ def _list_encoded_variants(secret: str) -> list[str]:
     variants = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json_escaped}
     variants |= {raw.hex(), raw.hex().upper()}
     for offset in range(3):  # base64 output depends on the byte offset (mod 3) within a longer text
-        encoded = base64.b64encode(b"\0" * offset + raw).decode()
-        # Each character holds six bits. Keep the characters whose bits all come from the secret.
-        start_bit = offset * 8
-        end_bit = start_bit + len(raw) * 8
-        stable_part = encoded[math.ceil(start_bit / 6) : end_bit // 6]
-        url_safe_part = stable_part.replace("+", "-").replace("/", "_")
-        variants |= {stable_part, url_safe_part}
+        fragment = _encode_base64_fragment(raw, offset)
+        url_safe_fragment = fragment.replace("+", "-").replace("/", "_")
+        variants |= {fragment, url_safe_fragment}
     maskable_variants = [variant for variant in variants if len(variant) >= MIN_SECRET_LENGTH]
     return sorted(maskable_variants, key=len, reverse=True)
+
+
+def _encode_base64_fragment(secret: bytes, offset: int) -> str:
+    """Return the base64 characters that depend only on the secret when `offset` other bytes precede it."""
+    encoded = base64.b64encode(b"\0" * offset + secret).decode()
+    start_bit = offset * 8
+    end_bit = start_bit + len(secret) * 8
+    bits_per_character = 6
+    return encoded[math.ceil(start_bit / bits_per_character) : end_bit // bits_per_character]

@@ -52,14 +52,18 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
             return matches
 
     # Then try other spellings, and finally aliases and the IDs of merged duplicates.
-    resolution = resolve(deployments, parse_name(name))
-    matches = list(resolution.matches)
-    if not matches and not resolution.name.digest:
-        # A moving label such as "latest" is only ever a possible match.
-        matches = [row for row in resolution.possible if resolution.name.has_same_label(parse_name(row.version))]
-    if matches:
+    if matches := _find_by_other_spelling(deployments, name):
         return matches
     return list(latest_first.filter(Q(aliases__contains=[name]) | Q(merged_ids__overlap=ids)))
+
+
+def _find_by_other_spelling(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
+    """Return the name's definite matches or, failing that, the deployments with its label. A digest has no fallback."""
+    resolution = resolve(deployments, parse_name(name))
+    if resolution.matches or resolution.name.digest:
+        return list(resolution.matches)
+    # A moving label such as "latest" is never a definite match, so look among the possible ones.
+    return [row for row in resolution.possible if resolution.name.has_same_label(parse_name(row.version))]
 
 
 def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id: UUID | None = None) -> Resolution:

@@ -270,7 +270,10 @@ class ApprovalBlockers(NamedTuple):
 def get_approval_blockers(
     environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[StepSpec]
 ) -> ApprovalBlockers:
-    """Return why too few people could approve the start, and the same for the first such step. "" means no problem."""
+    """Check that enough people could approve the run's start and each of its steps.
+
+    The result has one reason for the start and one for the first step that lacks approvers. "" means no problem.
+    """
 
     def get_blocker(requirement: ApprovalRequirement, permission_code: str) -> str:
         approval_request = build_unsaved_request(environment, requester, permission_code)

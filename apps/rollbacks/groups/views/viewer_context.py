@@ -97,15 +97,9 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     approval_requests = [run.approval_request for run in progress.status.members]
     prefetch_related_objects(approval_requests, "slots", "votes")
     vote_scope = joint_votes.get_vote_scope(person, approval_requests, now=database_now())
-    required_votes = [assignment for _request, assignment in vote_scope.assignments]  # those the viewer would cast
-
-    covered_members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    # Label each data loss and risk with the environments that it applies to.
-    warnings = review.collect(covered_members, _list_losses_and_risks)
-    environments_by_warning = {warning.value: warning.label for warning in warnings}
     role_labels = get_role_names(group.organisation_id)
-    roles = [role_labels.get(vote.role, vote.role) for vote in required_votes]
-    distinct_roles = list(dict.fromkeys(roles))
+    roles = [role_labels.get(assignment.role, assignment.role) for _request, assignment in vote_scope.assignments]
+    distinct_roles = list(dict.fromkeys(roles))  # in which the viewer would vote
 
     existing_votes = (vote for approval in approval_requests for vote in approval.votes.all())
     has_voted = any(vote.person_id == person.pk for vote in existing_votes)
@@ -118,17 +112,13 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     else:
         status_text = vote_scope.permission.reason
 
-    covered_environments = [member.run.environment for member in covered_members]
     return {
         "can_vote": bool(vote_scope.permission),
-        "can_reject": bool(required_votes),
+        "can_reject": bool(vote_scope.assignments),  # only someone who would cast a required vote may reject
         "verb": _get_verb(vote_scope, progress.status),
         "status_text": status_text,
-        "covered_count": len(vote_scope.requests),
-        "covered_environments": format_environments(covered_environments, len(vote_scope.requests)),
         "roles": join_names(distinct_roles, "and") if distinct_roles else "",
-        "losses": [(loss, environments_by_warning.get(loss, "")) for loss in vote_scope.losses],
-        "risks": [(risk, environments_by_warning.get(risk, "")) for risk in vote_scope.risks],
+        **_build_coverage_context(progress, vote_scope),
         "dependents": _list_dependent_names(person, progress) if vote_scope.permission else [],
         "confirm": vote_scope.confirm,  # the text that the viewer must type, if any
         "reauth_methods": get_methods(request.user) if needs_sign_in else None,
@@ -136,6 +126,20 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
         "deadline_request": min(approval_requests, key=lambda approval: approval.current_deadline),
+    }
+
+
+def _build_coverage_context(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> dict[str, object]:
+    """Return the environments that the viewer's decision covers, and each data loss and risk with where it applies."""
+    members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
+    warnings = review.collect(members, _list_losses_and_risks)
+    environments_by_warning = {warning.value: warning.label for warning in warnings}
+    environments = [member.run.environment for member in members]
+    return {
+        "covered_count": len(vote_scope.requests),
+        "covered_environments": format_environments(environments, len(vote_scope.requests)),
+        "losses": [(loss, environments_by_warning.get(loss, "")) for loss in vote_scope.losses],
+        "risks": [(risk, environments_by_warning.get(risk, "")) for risk in vote_scope.risks],
     }
 
 

@@ -54,7 +54,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     operations = {}
     completed = []
     for member, plan in _pair(plans, members):
-        if not plan["changes"]:
+        if not plan["changes"]:  # the plan leaves this member as it is
             continue
         member_call = ActionCall(call.action, plan["parameters"])
         if _observe_member(member, plan, call).state is ObservedState.DESIRED:
@@ -98,8 +98,9 @@ def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
         for plan in plans
     ]
 
-    primary_undo = plans[0]["undo"]  # the primary is listed first
-    primary_parameters = {**call.parameters, **primary_undo}
+    # The call's top-level parameters describe the main workload, which is listed first.
+    primary_undo = plans[0]["undo"]
+    primary_parameters = {**call.parameters, **primary_undo}  # keeps its deployment if it has nothing to undo
     parameters = {"deployment": primary_parameters["deployment"], MEMBERS.name: inverse_plans}
     if digest := primary_undo.get(IMAGE_DIGEST.name):
         parameters[IMAGE_DIGEST.name] = digest
