@@ -74,8 +74,9 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
     Returns None if no one else could approve it, in which case the caller may apply the change directly.
     """
     approvers = _find_other_approvers(by, change.affected_permissions)
+    # Some changes disregard approvers whose accounts the requester could have set up through a copied invite link.
     if approvers and change.ignores_link_duplicates and not _has_separately_invited_approver(by):
-        approvers = None  # each of them may be an account that the requester set up through a copied invite link
+        approvers = None
     if approvers is None:
         _enforce_removal_cooldown(by)
         return None
@@ -106,7 +107,7 @@ def _create_request(
         by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, required_permission=permission
     )
     policy_kwargs = policy_decision.as_request_kwargs()
-    policy_kwargs["required_permission"] = permission
+    policy_kwargs["required_permission"] = permission  # even if an organisation rule won, which would need only APPROVE
 
     approval_request = lifecycle.request_approval(
         organisation=by.organisation,
@@ -247,8 +248,11 @@ def _has_separately_invited_approver(by: Person) -> bool:
 
 
 def _filter_independent(approvers: Sequence[Person], by: Person, change: SensitiveChange) -> list[Person]:
-    """Exclude suspected duplicates of the requester and involved people. Raises ApplicationError if none remain."""
-    duplicates = get_cached_duplicates(by)
+    """Return the approvers who are neither affected by the change nor possibly the requester under another account.
+
+    Raises ApplicationError if there are none.
+    """
+    duplicates = get_cached_duplicates(by)  # pairs of account IDs that may belong to one person
     independent_approvers = [
         person
         for person in approvers

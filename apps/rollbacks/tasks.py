@@ -25,8 +25,8 @@ def advance_rollback(rollback_id: str) -> None:
     except (ValueError, AttributeError, TypeError):
         logger.warning("Ignoring advance_rollback task with an invalid rollback ID.")
         return
-    if worker.is_database_verified():
-        loop.advance(run_id)  # otherwise the polling loop picks the rollback up later
+    if worker.is_database_verified():  # if not, the polling loop picks the rollback up later
+        loop.advance(run_id)
 
 
 @shared_task(ignore_result=True)

@@ -39,8 +39,20 @@ class LiveStatus:
     problem: str
 
 
+def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
+    """Return True if the live release was observed recently enough to be trusted."""
+    max_age = MAX_CURRENT_AGE
+    if environment.live_source == SOURCE_HOST:  # allow for the time between polls
+        max_age += get_poll_delay(environment.host_report)
+    if not environment.live_seen_at:
+        return False
+    if environment.live_source == SOURCE_REGISTRATION:  # CI registering a release does not prove that it is live
+        return False
+    return is_recent(environment.live_seen_at, now, max_age)
+
+
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
-    """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
+    """Return which release is live, and how and when that was seen. No query if `environment.live` is loaded."""
     now = now or timezone.now()
     host_report = environment.host_report
     live = environment.live
@@ -54,19 +66,13 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
     traffic_by_release = host_report.get("shares") or {}
     traffic_percent = traffic_by_release.get(live.reference) if live else None
 
-    max_age = MAX_CURRENT_AGE
-    if environment.live_source == SOURCE_HOST:
-        max_age += get_poll_delay(host_report)
-    seen_at = environment.live_seen_at
-    is_current = False
-    if seen_at and environment.live_source != SOURCE_REGISTRATION:  # CI registering a release does not prove it is live
-        is_current = is_recent(seen_at, now, max_age)
+    is_current = _was_recently_seen_live(environment, now)
     is_polled = bool(host_report) or environment.live_source == SOURCE_PUBLIC_URL
     return LiveStatus(
         release=live,
         since=environment.live_since,
         source=source_labels.get(environment.live_source, "") if live else "",
-        seen_at=seen_at,
+        seen_at=environment.live_seen_at,
         is_current=is_current,
         is_stale=is_polled and not is_current,
         percent=traffic_percent if traffic_percent != 100 else None,  # set only for a partial rollout
@@ -90,13 +96,20 @@ def _list_warnings(environment: Environment, host_name: str, now: datetime) -> l
             warnings.append(f"{host_name} splits traffic between {len(traffic_by_release)} releases.")
         else:
             warnings.append(f"{host_name} did not report a live release.")
+    if url_warning := _describe_url_mismatch(environment, now):
+        warnings.append(url_warning)
+    return warnings
 
+
+def _describe_url_mismatch(environment: Environment, now: datetime) -> str:
+    """Return a warning if the public URL recently served a version other than the live release, or ""."""
     url_report = environment.url_report
     reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
-    is_url_report_recent = reported_at is not None and is_recent(reported_at, now, MAX_URL_REPORT_AGE)
-    has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
-    is_url_report_reliable = is_url_report_recent and has_propagated
+    if reported_at is None or not is_recent(reported_at, now, MAX_URL_REPORT_AGE):
+        return ""
+    if environment.live_since and is_recent(environment.live_since, now, PROPAGATION_DELAY):
+        return ""  # the release has only just gone live, so the URL may still be catching up
     live = environment.live
-    if live and is_url_report_reliable and not matches_version(live, url_report["version"]):
-        warnings.append(f"The public URL is serving {url_report['version']} instead of {live.version}.")
-    return warnings
+    if live and not matches_version(live, url_report["version"]):
+        return f"The public URL is serving {url_report['version']} instead of {live.version}."
+    return ""

@@ -62,8 +62,8 @@ def to_markdown(definition: Definition, *, origin: str = "", connections: Sequen
 
 def _render_footer(definition: Definition, origin: str, connections: Sequence[PrintedConnection]) -> str:
     """Render the playbook's origin and hash, followed by its YAML in a collapsible block."""
-    origin = f", {origin}" if origin else ""
-    provenance = f"Playbook `{definition.slug}`{origin}. Content hash:\n`{content_hash(definition)}`."
+    origin_suffix = f", {origin}" if origin else ""
+    provenance = f"Playbook `{definition.slug}`{origin_suffix}. Content hash:\n`{content_hash(definition)}`."
     blocks = fence_code(to_yaml(definition).removesuffix("\n"), SOURCE_FENCE_INFO) + "\n\n"
     if connections:
         blocks += fence_code(dump_connections(connections), CONNECTIONS_FENCE_INFO) + "\n\n"
@@ -95,6 +95,7 @@ class _MarkdownRenderer:
     """Renders the sections of one playbook, replacing placeholders with readable labels."""
 
     def __init__(self, definition: Definition, connections: Sequence[PrintedConnection]) -> None:
+        """Prepare the text that stands in for each placeholder in print: its value if known, or else a <label>."""
         self.definition = definition
         self.connections = connections
         cadence = definition.update_cadence_minutes

@@ -52,6 +52,7 @@ class ProjectChecks:
 
     def check_discovery(self) -> Finding:
         """List the projects. A failure is only a warning, because credentials can be limited to one project."""
+        # Drop the settings that select one project, as when a user first connects the provider.
         settings = {
             name: value for name, value in self.access.settings.items() if name in self.provider.discovery_settings
         }
@@ -76,6 +77,7 @@ class ProjectChecks:
             candidates = [release for release in releases if target_name in (*release.references, release.version)]
         else:
             older = releases[releases.index(live) + 1 :]  # the provider lists the newest first
+            # `is_candidate` is None if the provider does not say whether it can roll back to the release.
             candidates = [release for release in older if release.ready and release.is_candidate is not False]
         target = next((release for release in candidates if release != live), None)
         if target is None:
@@ -127,6 +129,7 @@ class ProjectChecks:
         )
 
         outcome = self.provider.apply(self.access, call, attempt)
+        # AMBIGUOUS means that the request may have taken effect, which the verification below settles.
         if outcome.kind not in (OutcomeKind.SUCCEEDED, OutcomeKind.AMBIGUOUS):
             raise CheckFailedError(outcome.message)
         yield Finding("ok" if outcome.kind is OutcomeKind.SUCCEEDED else "warning", outcome.message, action)

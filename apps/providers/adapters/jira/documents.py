@@ -90,11 +90,11 @@ def _parse_prose_blocks(markdown: str) -> Iterator[Block]:
             block_lines = []
         block_kind = line_kind
 
-        if match and match["heading"]:
+        if match and match["heading"]:  # a heading is always a block of its own
             title_spans = tuple(parse_spans(match["title"]))
             yield Block("heading", lines=(title_spans,), level=len(match["heading"]))
         elif line.strip():
-            text = match["item"] if match else line.strip()
+            text = match["item"] if match else line.strip()  # a list item without its marker, or a line of text
             block_lines.append(tuple(parse_spans(text)))
 
 
