@@ -48,7 +48,7 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
     """
     groups: dict[tuple[Environment, Incident | None], list[Activation]] = defaultdict(list)
     for activation in activations:
-        # An escalation stays with the incident that already tracks its alert.
+        # An alert that has become more severe (an escalation) stays with the incident that already tracks it.
         tracking_incident = activation.alert.incident if activation.is_escalation else None
         groups[activation.rule.environment, tracking_incident].append(activation)
     for (environment, tracking_incident), group in groups.items():
@@ -124,18 +124,25 @@ def _activate_group(
         incident, description=description, severity=severity, externally_visible=externally_visible
     )
 
-    # The detection records what raised the incident. Storing a new or more severe one already pages on-call.
-    # Otherwise the alerts need their own page: immediately if urgent, or else subject to the rate limit.
+    # The detection records what raised the incident. Storing a new or more severe one also pages on-call.
     has_paged = detections.upsert_detection(incident, description, severity)
+    _attach_alerts(incident, group, now, has_paged=has_paged, is_urgent=is_urgent)
+    kind = events.ALERT_CHANGED if tracking_incident else events.ALERT_FIRED
+    record_alert_event(kind, connection, alerts, incident=incident, url=worst.alert.url)
+
+
+def _attach_alerts(
+    incident: Incident, group: Sequence[Activation], now: datetime, *, has_paged: bool, is_urgent: bool
+) -> None:
+    """Link the alerts to the incident, and set when on-call was or will be paged. Only non-urgent pages can wait."""
     page_time = now if has_paged or is_urgent else _get_page_time(incident, group, now)
-    for alert in alerts:
+    for activation in group:
+        alert = activation.alert
         alert.incident = incident
         if has_paged:
             alert.paged_at = page_time
         else:
             alert.page_due_at = page_time
-    kind = events.ALERT_CHANGED if tracking_incident else events.ALERT_FIRED
-    record_alert_event(kind, connection, alerts, incident=incident, url=worst.alert.url)
 
 
 def _lock_if_open(incident: Incident | None) -> Incident | None:
@@ -167,6 +174,7 @@ def _get_start_time(activation: Activation) -> datetime | None:
     Returns None, meaning now, if the time since the alert began belongs to maintenance or to an earlier incident.
     """
     alert = activation.alert
+    # An alert that has fired anew (a restart) no longer belongs to its earlier incident.
     had_earlier_incident = alert.incident_id is not None and not activation.is_restart
     if alert.suppressed_by or had_earlier_incident:
         return None
@@ -221,6 +229,7 @@ def _load_recent_pages(incident: Incident, rule: AlertRule, now: datetime) -> _R
         if sent_at:
             pages.sent_times.add(sent_at)
             if environment_id == rule.environment_id:  # the same alert in another environment counts as a new one
+                # A later alert counts as already paged if either its name or its key matches.
                 pages.alert_identifiers.add(str(alert_name or title))
                 pages.alert_identifiers.add(key)
     return pages

@@ -39,11 +39,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         leased_run.write_log_lines(journal, position)
         if verification.status is VerificationStatus.SATISFIED:
             _mark_compensated(run, step, verification)
-            for call in calls.values():
-                restored_release = _find_restored_release(run, planned_step, call)
-                if restored_release:
-                    served_release.record_restored_release(run, restored_release)
-                    break
+            _record_restored_release(run, planned_step, calls)
             return 0.0
 
         if step.undo_until is None:  # the first poll sets the deadline
@@ -52,6 +48,7 @@ def verify(leased_run: LeasedRun, position: int) -> float:
             record_run_event(events.UNDO_ACCEPTED, run, by=SYSTEM, position=position, name=step.name)
         seconds_left = (step.undo_until - now).total_seconds()
         cause = leased_run.build_cause(position, verification.cause, "verification")
+        # A fixable cause, such as rejected credentials, needs an operator, so further polling would not help.
         has_failed = verification.status is VerificationStatus.VIOLATED or causes.is_fixable(cause)
         if has_failed or seconds_left <= 0:
             step.undo_until = now  # expire the deadline, so that the undo no longer counts as pending
@@ -63,8 +60,16 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         return min(seconds_left, poll_seconds)
 
 
+def _record_restored_release(run: Rollback, planned_step: PlannedStep, calls: Mapping[str, ActionCall]) -> None:
+    """Record the release that the step's undo calls made live again, if any."""
+    for call in calls.values():
+        if restored_release := _find_restored_release(run, planned_step, call):
+            served_release.record_restored_release(run, restored_release)
+            return
+
+
 def _get_accepted_undo_calls(leased_run: LeasedRun, planned_step: PlannedStep) -> dict[str, ActionCall]:
-    """Return the step's accepted inverse calls, keyed by part."""
+    """Return the undo calls that the provider accepted, keyed by the part of the step (such as a flag) they undo."""
     calls = {}
     for part in planned_step.parts:
         call = planned_step.build_undo_call(part)

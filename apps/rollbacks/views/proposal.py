@@ -204,7 +204,7 @@ def _build_context(
     target_id = resolve_deployment_id(requested_id) if requested_id else _get_default_target_id(targets, incident, kind)
     target = next((candidate.deployment for candidate in targets if str(candidate.deployment.pk) == target_id), None)
     current_release = environment.rollback_source(target) if rolls_back_release else environment.live
-    reverted = get_reverted_changes(current_release, target)
+    reverted = get_reverted_changes(current_release, target)  # what the target lacks; affects steps and approvals
 
     inputs = form.read_inputs(selected.definition) if selected else {}
     schema_verdicts = {}
@@ -217,7 +217,8 @@ def _build_context(
         "kind": kind,
         "unavailable_playbooks": list_unavailable(incident, kind),
         "selected_playbook": selected,
-        "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
+        "targets": [(candidate, schema_verdicts.get(str(candidate.deployment.pk))) for candidate in targets],
+        # These are further targets that only the hosting provider knows about.
         "unstored_releases": list_unstored_releases(environment) if rolls_back_release else [],
         "selected_target_id": target_id,
         "versions_needing_reason": [candidate.deployment.version for candidate in targets if candidate.needs_reason],

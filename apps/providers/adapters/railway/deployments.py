@@ -63,21 +63,22 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
     instance = data["serviceInstance"]
     active_ids = {node["id"] for node in instance["activeDeployments"] if node["status"] in SERVING_STATUSES}
     listed = [edge["node"] for edge in data["deployments"]["edges"]]
-    deployments = _sort_deployments([*listed, *instance["activeDeployments"]])
+    deployments = _sort_deployments([*listed, *instance["activeDeployments"]])  # oldest first
     active = [node for node in deployments if node["id"] in active_ids]
 
     # A release is a deployment and its rollback copies. Its reference is the ID of the original, which comes first.
     groups = _resolve_groups(access, deployments, active)
-    references = {node["id"]: group[0]["id"] for group in groups for node in group}
-    serving = {references[node["id"]] for node in active}
+    reference_by_id = {node["id"]: group[0]["id"] for group in groups for node in group}
+    serving = {reference_by_id[node["id"]] for node in active}
     desired = _find_desired(deployments, active)
     has_failed = desired is not None and desired["status"] == "FAILED"
-    desired_reference = references[desired["id"]] if desired else ""
+    desired_reference = reference_by_id[desired["id"]] if desired else ""
 
-    plan = dig(instance, "latestDeployment", "service", "project", "subscriptionType")
-    retention_hours = IMAGE_RETENTION_HOURS.get(plan)
+    subscription = dig(instance, "latestDeployment", "service", "project", "subscriptionType")
+    retention_hours = IMAGE_RETENTION_HOURS.get(subscription)
     service = Service(
-        rollback_ids={references[node["id"]]: node["id"] for node in deployments if node["canRollback"]},
+        # For each release, the newest deployment that Railway can restore it from.
+        rollback_ids={reference_by_id[node["id"]]: node["id"] for node in deployments if node["canRollback"]},
         active_id=active[-1]["id"] if active else "",
         request_limit=_parse_count(response.headers.get("x-ratelimit-limit", "")),
         remaining_requests=_parse_count(response.headers.get("x-ratelimit-remaining", "")),
@@ -115,12 +116,10 @@ def _resolve_groups(
 
 
 def _find_desired(deployments: Sequence[Deployment], active: Sequence[Deployment]) -> Deployment | None:
-    """Return the newest deployment that is active or pending, which is the one that Railway is meant to serve.
-
-    Failed deployments are skipped, unless the latest is a failed rollback. That must stay visible: if the response to
-    the rollback request was lost, the request would otherwise seem to have had no effect and be sent again.
-    """
+    """Return the deployment that Railway is meant to serve: the newest that is active or pending."""
     for node in reversed(deployments):
+        # A rollback that just failed also counts. Otherwise, after a lost response, it would seem never to have been
+        # requested, and would be sent again.
         is_failed_rollback = node is deployments[-1] and node["status"] == "FAILED" and _is_rollback(node)
         if node in active or node["status"] in PENDING_STATUSES or is_failed_rollback:
             return node
@@ -134,35 +133,32 @@ def _describe_problem(node: Deployment) -> str:
 
 
 def _group_deployments(deployments: Sequence[Deployment], variables: Mapping[str, Variables]) -> list[Group]:
-    """Group each deployment with its later copies, oldest first. A group's first element is the original.
-
-    A deployment is a copy of a group if it has the same build and configuration. For a rollback, the same build is
-    enough, and a shared configuration snapshot breaks ties. Without exactly one match, it starts its own group.
-    """
+    """Group each deployment with its later copies, oldest first. A group's first element is the original."""
     groups: list[Group] = []
     for node in deployments:
         candidates = _list_same_build(groups, node)
         matches = [group for group in candidates if _has_same_configuration(group[0], node, variables)]
         if not matches and _is_rollback(node):
+            # A rollback is always a copy, so the same build is enough. A shared configuration snapshot breaks ties.
             same_snapshot = [group for group in candidates if _has_snapshot(group, node["snapshotId"])]
             matches = same_snapshot or candidates
         if len(matches) == 1:
             matches[0].append(node)
-        else:
+        else:  # an original, or a copy whose original is uncertain
             groups.append([node])
     return groups
 
 
 def _list_ambiguous_ids(groups: Sequence[Group], current: Sequence[Deployment]) -> list[str]:
-    """Return the IDs of the deployments whose variables must be compared to tell which release a rollback copied.
+    """Return the IDs of the rollbacks in `current` whose original deployment is unknown, and of its candidates.
 
-    Each group is an original deployment followed by its copies, oldest group first. The result has every unmatched
-    rollback in `current`, and the earlier originals with the same build.
+    Railway rolls back by copying a deployment. Each group is an original followed by its copies, oldest group first.
     """
     ids: list[str] = []
     for index, group in enumerate(groups):
-        deployment = group[0]  # a rollback comes first in a group only if it was not matched to an original
-        if deployment not in current or not _is_rollback(deployment):
+        deployment = group[0]
+        is_unmatched_rollback = deployment in current and _is_rollback(deployment)  # a matched one would not be first
+        if not is_unmatched_rollback:
             continue
         if candidate_groups := _list_same_build(groups[:index], deployment):
             ids.append(deployment["id"])
