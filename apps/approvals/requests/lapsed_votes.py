@@ -94,6 +94,7 @@ def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
             role=names_by_role.get(vote.role, vote.role),
             because=vote.withdrawal_reason,
         )
+    # The withdrawn votes must be cast again, so remind the approvers.
     record_reminder(approval_request, list_open_slots(approval_request), by=SYSTEM)
     return len(votes)
 
@@ -101,6 +102,7 @@ def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
 def _find_lapsed(organisation_id: UUID | None = None, request_id: UUID | None = None) -> list[LapsedVote]:
     """Return the votes on open requests whose voters are no longer eligible. A None argument does not filter."""
     with connection.cursor() as cursor:
+        # "question" is the legacy name of an approval request.
         cursor.execute(LAPSED_VOTES_SQL, {"organisation": organisation_id, "question": request_id})
         return [LapsedVote(*row) for row in cursor.fetchall()]
 

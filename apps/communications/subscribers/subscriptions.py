@@ -76,7 +76,7 @@ def request_subscription(
         raise ApplicationError(f"Email subscriptions are not enabled for {organisation.name}. Nothing was changed.")
     existing = Subscription.objects.filter(organisation=organisation, email=email, incident=incident)
     if recent := existing.filter(requested_at__gt=now - RESEND_COOLDOWN).first():
-        return recent
+        return recent  # its confirmation email was only just sent
     _enforce_rate_limits(organisation, email)
     subscription, _ = Subscription.objects.select_for_update().update_or_create(
         organisation=organisation, email=email, incident=incident, defaults={"requested_at": now}

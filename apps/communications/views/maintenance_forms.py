@@ -44,7 +44,7 @@ class MaintenanceForm(forms.Form):
         window: ReleaseWindow | None = None,
     ) -> None:
         super().__init__(data, initial=_get_initial(components, maintenance, window))
-        field = self.fields["parts"]
+        field = self.fields["parts"]  # the affected components
         assert isinstance(field, forms.MultipleChoiceField)
         field.choices = [(str(component.pk), component.name) for component in components]
 

@@ -125,15 +125,20 @@ def is_covered(invocation: Invocation, command: CommandLine) -> bool:
     `command.covers` lists the templates of such commands. Conditional, forced and deleting variants never count.
     """
     words = [word.partition("=")[0] for word in chain.from_iterable(invocation.pipeline)]  # without option values
-    if "push" in words:  # `git push`
-        is_forced = any(word == "-f" or word.startswith("+") for word in words)  # `+main` is a forced refspec
-        # A refspec with a colon deletes a branch, or updates another one, such as a branch that deploys.
-        targets_other_branch = any(":" in word for word in words)
-        if is_forced or targets_other_branch:
-            return False
-    if invocation.is_conditional or any(word in UNCOVERED_OPTIONS for word in words):
+    if invocation.is_conditional or _is_unusual_push(words):
+        return False
+    if any(word in UNCOVERED_OPTIONS for word in words):
         return False
     return any(_match_pipeline(parse_template(template), (), invocation.pipeline) for template in command.covers)
+
+
+def _is_unusual_push(words: Sequence[str]) -> bool:
+    """Return True for a `git push` that is forced, or that deletes or updates another branch."""
+    if "push" not in words:
+        return False
+    is_forced = any(word == "-f" or word.startswith("+") for word in words)  # `+main` is a forced refspec
+    targets_other_branch = any(":" in word for word in words)  # as in `:old` or `main:production`
+    return is_forced or targets_other_branch
 
 
 def is_allowed(command: CommandLine, values: Mapping[str, Sequence[str]]) -> bool:
@@ -250,24 +255,33 @@ def _match_words(arguments: Sequence[Argument], switches: Sequence[str], words: 
             return False
 
         name, equals_sign, value = word.partition("=")
-        may_take_next_word = not equals_sign and bool(pending)
-        declared_options = [option for option in options if name in option.names]
-        if declared_options:
-            expects_value = bool(declared_options[0].pattern)
-            if may_take_next_word and expects_value:
-                value = pending.popleft()
-            is_match = _match_option(declared_options, value, parsed)
-            if not is_match:
-                return False
-            missing_options -= set(declared_options)
-        elif name not in switches:
-            if may_take_next_word and _is_option_value(name, pending[0], positionals):
-                value = pending.popleft()
+        declarations = [option for option in options if name in option.names]
+        if not declarations and name in switches:
+            continue
+        if not equals_sign:
+            value = _pop_option_value(name, declarations, positionals, pending)
+        if not declarations:
             parsed.other_options[name].append(value)
+            continue
+        is_match = _match_option(declarations, value, parsed)
+        if not is_match:
+            return False
+        missing_options -= set(declarations)
 
     if missing_options:
         return False
     return _match_operands(positionals, operands, parsed)
+
+
+def _pop_option_value(
+    name: str, declarations: Sequence[Argument], positionals: Sequence[Argument], pending: deque[str]
+) -> str:
+    """Remove and return the next pending word if it is the value of the option `name`. Otherwise return ""."""
+    if not pending:
+        return ""
+    if declarations:  # the template declares the option, with a pattern if it takes a value
+        return pending.popleft() if declarations[0].pattern else ""
+    return pending.popleft() if _is_option_value(name, pending[0], positionals) else ""
 
 
 def _is_option_value(option_name: str, next_word: str, positionals: Sequence[Argument]) -> bool:
@@ -281,9 +295,9 @@ def _is_option_value(option_name: str, next_word: str, positionals: Sequence[Arg
 
 
 def _match_option(candidates: Sequence[Argument], value: str, parsed: ParsedArguments) -> bool:
-    """Return whether an option's value fits one of `candidates`, and add the captured fields to `parsed`.
+    """Return whether an option's value fits one of its declarations, and add the captured fields to `parsed`.
 
-    A template can declare the same option several times with different value patterns. If the last of them is
+    `candidates` are a template's declarations of one option, each with a different value pattern. If the last one is
     repeatable, the value may be a comma-separated list.
     """
     if not candidates[0].pattern:  # the option takes no value
@@ -303,22 +317,22 @@ def _match_option(candidates: Sequence[Argument], value: str, parsed: ParsedArgu
 
 def _match_operands(positionals: Sequence[Argument], operands: Sequence[str], parsed: ParsedArguments) -> bool:
     """Return whether the operands fit the positional arguments in order, and add the captured fields to `parsed`."""
-    index = 0
+    remaining = deque(operands)
     for position, argument in enumerate(positionals):
-        start = index
         # Leave one operand for each required argument that follows.
         later_required = [later for later in positionals[position + 1 :] if not later.is_optional]
-        end = len(operands) - len(later_required)
-        if not argument.is_repeated:
-            end = min(end, start + 1)
-        while index < end:
-            is_captured = _capture(argument, operands[index], parsed)
+        has_matched = False
+        while len(remaining) > len(later_required):
+            is_captured = _capture(argument, remaining[0], parsed)
             if not is_captured:
                 break
-            index += 1
-        if index == start and not argument.is_optional:
+            remaining.popleft()
+            has_matched = True
+            if not argument.is_repeated:
+                break
+        if not has_matched and not argument.is_optional:
             return False
-    return index == len(operands)
+    return not remaining
 
 
 def _capture(argument: Argument, word: str, parsed: ParsedArguments) -> bool:

@@ -49,20 +49,21 @@ class Choices:
         return ImportQuestion(kind.make_id(id_line), kind, line, text, OPTIONS[kind], default, answer)
 
     def get_answer(self, kind: QuestionKind, line: int, default: str) -> str | None:
-        """Return the answer to a question, or None while it is open.
+        """Return the author's answer to an import question about `line`, or None if it is unanswered.
 
-        Answering sets a section's role or a command's category (its correction). The author can also edit those
-        directly, so their current value takes priority over the stored answer.
+        The author can also edit a section's role or a command's category directly, which overrides a stored answer.
         """
-        answer = self.answers.get(kind.make_id(line))
         if kind in SECTION_QUESTIONS and line in self.roles:
             return self.roles[line].value
         if kind is QuestionKind.COMMAND and line in self.corrections:
+            # The question is whether the command is a step. PART, which continues the previous step, counts as one.
             non_step_categories = set(BlockCategory) - {BlockCategory.STEP, BlockCategory.PART}
             return default if self.corrections[line] in non_step_categories else BlockCategory.STEP.value
+
+        answer = self.answers.get(kind.make_id(line))
         is_about_section_or_command = kind in MERGED_QUESTIONS
         if answer and is_about_section_or_command:
-            return default  # it was answered, but no role or correction overrides the default now
+            return default  # any other answer would have left one of the overrides above
         return answer
 
     def get_role(self, section: Section) -> Role | None:
@@ -79,7 +80,7 @@ class Choices:
         else:
             answers[question.id] = answer
 
-        # An answer about a command is a block category, such as "step". `corrections` overrides categories by line.
+        # A question about a command asks how to import it, such as "step". Store a changed answer as an override.
         corrections = dict(self.corrections)
         previous_answer = question.answer or question.default
         if question.kind is QuestionKind.COMMAND and answer != previous_answer:
@@ -89,8 +90,8 @@ class Choices:
     def with_role(self, lines: range, role: Role | None, *, keeps_corrections: bool) -> Choices:
         """Return a copy that assigns `role` to the section spanning `lines` and drops earlier overrides inside it.
 
-        A `role` of None only drops the overrides. A correction is an override for one block: either its category, or
-        a choice of manual or automated execution. `keeps_corrections` preserves the latter kind.
+        A `role` of None only drops the overrides. `corrections` holds two kinds of override by line: a block's
+        category, and whether a step is manual or automated. With `keeps_corrections`, the second kind survives.
         """
         roles = {line: other for line, other in self.roles.items() if line not in lines}
         if role:
@@ -98,8 +99,8 @@ class Choices:
         corrections = {}
         for line, correction in self.corrections.items():
             is_execution_choice = correction not in set(BlockCategory)
-            is_exempt = keeps_corrections and is_execution_choice
-            if line not in lines or is_exempt:
+            survives_inside_section = keeps_corrections and is_execution_choice
+            if line not in lines or survives_inside_section:
                 corrections[line] = correction
         return replace(self, roles=roles, corrections=corrections)
 

@@ -34,10 +34,11 @@ def ask_which_step_restores(
     """Ask which step restores the database, if the procedure's wording implies a restore that no command shows.
 
     The default is the most likely step, so that the approval rules for restores apply until the author answers.
+    `key` and `name` identify the playbook being imported, and `choices` holds the author's earlier answers.
     """
     if any(step.restores for step in steps):
         return None
-    # A step that an action replaces entirely cannot be marked as the restore.
+    # Only steps that stay at least partly manual can be marked as the restore. An accepted offer automates a step.
     candidates = [step for step in steps if not step.accepted_offer or step.has_commands_to_replace]
     likely_steps = [step for step in _iter_promised_steps(section, steps) if step in candidates]
     if not likely_steps:  # nothing in the wording implies a restore
@@ -70,14 +71,16 @@ def _iter_promised_steps(section: Section, steps: Sequence[DraftStep]) -> Iterat
     specific_titles = [ancestor.title for ancestor in section.path if not is_generic_title(ancestor.title)]
     nearest_specific_title = specific_titles[-1] if specific_titles else section.title
     if _promises_restore(nearest_specific_title) or _promises_restore(section.title):
-        scopes = [section]
-    else:
-        scopes = [part for part in section.walk() if _promises_restore(part.title) and not _is_supporting(part.title)]
+        restore_sections = [section]
+    else:  # look for subsections about the restore itself, not about preparing or verifying it
+        restore_sections = [
+            child for child in section.walk() if _promises_restore(child.title) and not _is_supporting(child.title)
+        ]
 
     mentions_backup = any(BACKUP_RE.search(step.markdown) for step in steps)
     for step in steps:
         presses_button = mentions_backup and RESTORE_BUTTON_RE.search(step.markdown)
-        if presses_button or any(step.line in scope.lines for scope in scopes):
+        if presses_button or any(step.line in restore_section.lines for restore_section in restore_sections):
             yield step
 
 
@@ -96,12 +99,12 @@ def _promises_restore(title: str) -> bool:
 
 def _guess_step(steps: Sequence[DraftStep]) -> DraftStep | None:
     """Return the step that most likely restores the database, or None if the steps only roll back the application."""
-    undecided = [step for step in steps if not _is_ruled_out(step)]  # the author has not said that it is no restore
+    undecided = [step for step in steps if not _is_ruled_out(step)]  # drop those that the author has ruled out
     # `effects` are what a step's commands roll back: the deployment, the source or the data.
     app_rollbacks = [step for step in undecided if step.effects and Effect.DATA not in step.effects]
     # An application rollback remains a candidate only if it mentions a backup.
     candidates = [step for step in undecided if step not in app_rollbacks or BACKUP_RE.search(step.markdown)]
-    if app_rollbacks:  # preparation and verification then belong to that rollback
+    if app_rollbacks:  # supporting steps (preparation, verification) then belong to that rollback, not to a restore
         candidates = [step for step in candidates if not _is_supporting(step.name)]
     return max(reversed(candidates), key=_rate_step, default=None)  # reversed, so that the later step wins a tie
 

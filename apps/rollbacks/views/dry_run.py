@@ -52,7 +52,7 @@ class DryRunForm(forms.Form):
         for spec in self.input_specs:
             self.fields[f"input-{spec.name}"] = build_input_field(spec)
         bind_pickers(self, environment=get_picker("environments", person, SEE_INTERNAL))
-        if has_incident:
+        if has_incident:  # the incident supplies these
             del self.fields["environment"], self.fields["severity"]
 
     def clean(self) -> dict[str, Any]:
@@ -89,6 +89,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     selection = None
     simulation = None
     if incident:
+        # An incident can affect several environments. `selection` has the chosen one, and links to the others.
         selection = select_environment(request, incident, request.path, incident=incident.pk, revision=revision.number)
         if form.is_valid():
             simulation = dry_run.simulate(
