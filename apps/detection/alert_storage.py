@@ -39,7 +39,7 @@ def lock_and_load(connection: Connection, *, keys: Iterable[str]) -> dict[str, A
     """Return the newest alert for each key. An advisory lock serializes the connection's deliveries."""
     advisory_lock(f"alerts:{connection.pk}")
     rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer(*PAGING_FIELDS)
-    # Postgres sorts NULL first in descending order, so a firing row takes precedence.
+    # An alert that is still firing has no `ended_at`. Postgres sorts NULL first in descending order, so that row wins.
     newest = rows.order_by("key", "-ended_at", "-received_at").distinct("key")
     alerts = {row.key: row for row in newest}
     incidents = Incident.objects.in_bulk({row.incident_id for row in alerts.values() if row.incident_id})

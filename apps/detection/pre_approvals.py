@@ -171,13 +171,12 @@ def covers_failure(watch: Watch, failed_at: datetime) -> bool:
 
 
 def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> str:
-    """Return why a failed verification does not start the rollback under this pre-approval, or "" if it does."""
+    """Return why a release that fails verification would not be rolled back automatically, or "" if it would."""
     if not pre_approval.covers_verification:
         return "This pre-approval does not cover it. Revoke it and request a new one to include it."
     if watch.playbook.retired_at:
         return "The playbook is retired."
-    # Each trigger's mode is off, suggest or auto. Verification may measure the same metric as a trigger, so acting on
-    # it automatically could override a person's choice of off or suggest.
+    # If a user has set a trigger to "off" or "suggest", verification of the same metric must not bypass that choice.
     triggers = get_definition(pre_approval.revision).triggers
     modes = [watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers]
     if any(mode != AUTO for mode in modes):
@@ -186,7 +185,7 @@ def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> s
 
 
 def may_end(by: Person | System, environment: Environment | None) -> PermissionResult:
-    """Check whether `by` may end a pre-approval in the environment."""
+    """Allow anyone who may approve, freeze or propose to end a pre-approval. A denial names the last permission."""
     if any(may(by, permission, environment) for permission in (APPROVE, FREEZE)):
         return ALLOWED
     return may(by, PROPOSE, environment)

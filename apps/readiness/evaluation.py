@@ -44,6 +44,7 @@ def evaluate(environment: Environment, *, is_requested: bool = False) -> list[Ch
         return [_build_error_result(CheckName.PLAYBOOK, environment)]
     context = contexts[0]
 
+    # Results accumulate on the context, so that each check can read those of the checks before it.
     for name in CHECKS:
         context.earlier_results.extend(_run_isolated(name, context))
     rate_limits.back_off_if_limited(context)

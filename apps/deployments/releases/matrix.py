@@ -141,24 +141,32 @@ class ReleaseSelection(NamedTuple):
 
 
 def _select_releases(service: Service, environments: Sequence[Environment]) -> ReleaseSelection:
-    """Return the live, rolling-out and pinned releases plus the latest others, newest first, and whether more exist."""
-    in_use_ids = set()
-    for environment in environments:
-        pinned = [pin.deployment for pin in environment.open_pins]
-        for deployment in (environment.live, environment.desired, *pinned):
-            if deployment and deployment.release_id:
-                in_use_ids.add(deployment.release_id)
+    """Return the releases in use plus the latest others, newest first, and whether any were left out."""
+    in_use_ids = _get_release_ids_in_use(environments)
 
     deployed = Deployment.objects.filter(release=OuterRef("pk"), environment__in=environments)
     newest_first = service.releases.order_by("-first_deployed_at", "-pk")
     # Fetch one extra row to detect whether there are more.
     in_use = list(newest_first.filter(pk__in=in_use_ids)[: MAX_RELEASES + 1])
     recent = list(newest_first.filter(Exists(deployed))[: MAX_RELEASES + 1])
+
+    # Releases in use take priority. The most recent others fill the remaining places.
     recent_unused = [release for release in recent[:MAX_RECENT_RELEASES] if release not in in_use]
     selected = (in_use + recent_unused)[:MAX_RELEASES]
     selected.sort(key=lambda release: (release.first_deployed_at, release.pk), reverse=True)
-    distinct_count = len(set(in_use + recent))
-    return ReleaseSelection(selected, has_more=distinct_count > len(selected))
+    fetched_count = len(set(in_use + recent))
+    return ReleaseSelection(selected, has_more=fetched_count > len(selected))
+
+
+def _get_release_ids_in_use(environments: Sequence[Environment]) -> set[UUID]:
+    """Return the IDs of the releases that are live, rolling out (`desired`) or pinned in these environments."""
+    release_ids = set()
+    for environment in environments:
+        pinned = [pin.deployment for pin in environment.open_pins]
+        for deployment in (environment.live, environment.desired, *pinned):
+            if deployment and deployment.release_id:
+                release_ids.add(deployment.release_id)
+    return release_ids
 
 
 def _load_deployments(
@@ -173,7 +181,7 @@ def _load_deployments(
     )
     deployments = {(deployment.environment_id, deployment.release_id): deployment for deployment in latest}
     for environment in environments:
-        for in_use in (environment.live, environment.desired):
+        for in_use in (environment.live, environment.desired):  # `desired` is rolling out, and wins over `live`
             if in_use and in_use.release_id:
                 deployments[in_use.environment_id, in_use.release_id] = in_use
     return deployments

@@ -88,18 +88,23 @@ def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
             with translate_resource_errors(data_dir.root), data_dir.locked("portal"):
                 return _run_on_stopped_instance(data_dir, command_args)
         except DataDirInUseError as in_use_error:
-            # The instance is running, so replace this process with the command, in the instance's environment.
-            instance_env = _wait_for_instance_env(data_dir, in_use_error)
-            called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
-            env = {**os.environ, **instance_env, "PORTAL_CALLED_FROM": called_from}
-            if command_name in COMMANDS_USING_PG_TOOLS:
-                # Locating the Postgres binaries needs no secrets.
-                env["PATH"] = DatabaseServers(data_dir, secrets={}).build_search_path()
-            _exec((*MANAGE_COMMAND, *command_args), env)
+            _exec_on_running_instance(data_dir, command_args, in_use_error)
     except LauncherError as error:
         exit_with_error("portal", error)
     except StopRequestedError:
         return 130  # the shell's exit code for Ctrl-C
+
+
+def _exec_on_running_instance(data_dir: DataDir, command_args: list[str], in_use_error: DataDirInUseError) -> NoReturn:
+    """Replace this process with the management command, using the running instance's environment variables."""
+    command_name = command_args[0]
+    instance_env = _wait_for_instance_env(data_dir, in_use_error)
+    called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
+    env = {**os.environ, **instance_env, "PORTAL_CALLED_FROM": called_from}
+    if command_name in COMMANDS_USING_PG_TOOLS:
+        # Locating the Postgres binaries needs no secrets.
+        env["PATH"] = DatabaseServers(data_dir, secrets={}).build_search_path()
+    _exec((*MANAGE_COMMAND, *command_args), env)
 
 
 def _restore_working_directory() -> None:

@@ -69,20 +69,17 @@ class App:
         origins = set()
         for machine in self.machines:
             reference = self.references[machine.id]
-            if reference == target:
+            if reference == target:  # already moved; its metadata records the release that it ran before
                 reference = machine.metadata.get(PREVIOUS_RELEASE_KEY, target)
             origins.add(reference)
         return sorted(origins)
 
 
 def read_state(access: ConnectionConfig) -> HostState[App]:
-    """Read the app's releases, one per image, and which of them its machines run. Makes two requests.
-
-    A release's traffic share is its share of the machines. Stopped ones count, because a request can start them.
-    """
+    """Read the app's releases, one per image, and which of them its machines run. Makes two requests."""
     payloads = client.API.read_json(access, client.build_machines_path(access), "The machines")
     all_machines = [Machine(payload) for payload in payloads]
-    machines = [machine for machine in all_machines if machine.is_deployed]
+    machines = [machine for machine in all_machines if machine.is_deployed]  # those that `fly deploy` manages
     unmanaged = [machine for machine in all_machines if machine.is_started and not machine.is_deployed]
     app = client.run_query(access, RELEASES_QUERY, {"app": client.get_app_name(access)}, "app", "The releases").data
     history = app["releasesUnprocessed"]
@@ -98,6 +95,15 @@ def read_state(access: ConnectionConfig) -> HostState[App]:
         image_machines = [machine for machine in machines if release_by_machine_id[machine.id] == image.reference]
         releases.append(_build_release(image, image_machines))
 
+    resource = App(machines, images_by_reference, release_by_machine_id, unmanaged)
+    return _build_state(resource, releases, has_all_releases=not history["pageInfo"]["hasNextPage"])
+
+
+def _build_state(app: App, releases: Sequence[HostedDeployment], *, has_all_releases: bool) -> HostState[App]:
+    """Derive the traffic split and the rollout's progress from the app's machines."""
+    machines = app.machines
+    release_by_machine_id = app.references
+    # A release's traffic share is its share of the machines. Stopped ones count, because a request can start them.
     machine_counts = Counter(release_by_machine_id.values())
     shares = {reference: 100 * count / len(machines) for reference, count in machine_counts.items()}
     has_single_release = len(shares) == 1
@@ -105,21 +111,20 @@ def read_state(access: ConnectionConfig) -> HostState[App]:
     is_awaiting_first_start = (
         has_single_release and is_launching and not any(machine.is_started for machine in machines)
     )
-    recently_changed = [machine for machine in machines if machine.is_recently_changed]
+
+    # Only problems on recently changed machines are attributed to a rollout.
+    changed_machines = [machine for machine in machines if machine.is_recently_changed]
+    is_rolling_out = is_launching or any(machine.is_started and not machine.is_healthy for machine in changed_machines)
+    failed_machines = [machine for machine in changed_machines if machine.has_failed]
     return HostState(
         releases=tuple(releases),
         serving={} if is_awaiting_first_start else shares,
-        desired=next(iter(shares)) if has_single_release else "",
-        resource=App(machines, images_by_reference, release_by_machine_id, unmanaged),
-        is_rolling_out=is_launching
-        or any(machine.is_started and not machine.is_healthy for machine in recently_changed),
-        failures={
-            release_by_machine_id[machine.id]: f"Machine {machine} is down."
-            for machine in recently_changed
-            if machine.has_failed
-        },
+        desired=next(iter(shares)) if has_single_release else "",  # the release that should get all traffic
+        resource=app,
+        is_rolling_out=is_rolling_out,
+        failures={release_by_machine_id[machine.id]: f"Machine {machine} is down." for machine in failed_machines},
         problem=_describe_problems(machines),
-        is_complete=not history["pageInfo"]["hasNextPage"],
+        is_complete=has_all_releases,
     )
 
 
@@ -169,14 +174,6 @@ def _build_release(image: Image, machines: Sequence[Machine]) -> HostedDeploymen
     """Describe an image as a portal release. Later Fly.io releases of the same image become its aliases."""
     first_release = image.releases[0] if image.releases else {}
     has_served = any(release["status"] == "complete" for release in image.releases) or bool(machines)
-
-    _, _, last_segment = image.name.rpartition("/")
-    _, _, tag = last_segment.partition(":")
-    is_generated_tag = tag.startswith("deployment-")  # by flyctl
-    is_version_tag = any(character.isdigit() for character in tag) and not is_generated_tag
-    # Prefer an image tag that looks like a version. Otherwise, use Fly.io's release number.
-    version = f"v{first_release['version']}" if first_release and not is_version_tag else tag
-
     labels = dig(machines[0].payload, "image_ref", "labels") if machines else None
     return HostedDeployment(
         reference=image.reference,
@@ -186,11 +183,22 @@ def _build_release(image: Image, machines: Sequence[Machine]) -> HostedDeploymen
         commit=sanitise_text(dig(labels, "GH_SHA") or dig(labels, "org.opencontainers.image.revision")),
         message=sanitise_text(first_release.get("description")),
         is_candidate=None if has_served else False,  # not a rollback target if it never served; otherwise unknown
-        version=sanitise_text(version),
+        version=sanitise_text(_get_version_name(image)),
         aliases=tuple(release["id"] for release in image.releases[1:]),
         image_digest=image.digest,
         images=(ContainerImage(image.pinned_name),) if image.name else (),
     )
+
+
+def _get_version_name(image: Image) -> str:
+    """Return the image's tag if it looks like a version, or else the number of its first Fly.io release, as in "v7"."""
+    _, _, last_segment = image.name.rpartition("/")
+    _, _, tag = last_segment.partition(":")
+    is_generated_tag = tag.startswith("deployment-")  # by flyctl
+    is_version_tag = any(character.isdigit() for character in tag) and not is_generated_tag
+    if is_version_tag or not image.releases:
+        return tag
+    return f"v{image.releases[0]['version']}"
 
 
 def _describe_problems(machines: Sequence[Machine]) -> str:

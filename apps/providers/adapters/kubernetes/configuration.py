@@ -206,7 +206,7 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigO
 def _get_last_applied(current: ConfigObject) -> RestoreSource | None:
     """Return the content of the last `kubectl apply`, or None if it is not recorded.
 
-    Always None for a Secret, because the version is a hash of the content and is stored in the rollback plan.
+    Always None for a Secret: the rollback plan would store a hash of its values, as the source's version.
     """
     annotation = dig(current.body, "metadata", "annotations", field_ownership.LAST_APPLIED_ANNOTATION)
     if not annotation or current.collection_path.endswith("secrets"):

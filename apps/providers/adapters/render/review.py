@@ -26,7 +26,8 @@ def review_switch(access: ConnectionConfig, state: HostState[Service], goal: Goa
         notes.append(("warning", auto_deploy_warning))
 
     risks: list[str] = []
-    if not goal.is_requested(state):  # the release is not yet live or being deployed
+    needs_deploy = not goal.is_requested(state)  # the release is not yet live or being deployed
+    if needs_deploy:
         risks = [
             f"Environment variables return to their values in {goal.label}, including any secrets rotated since then. "
             "Render does not report which ones differ.",
@@ -94,7 +95,8 @@ def _list_deploy_warnings(state: HostState[Service], goal: Goal) -> Iterator[str
     service = state.resource
     newer_releases = state.releases[: state.releases.index(goal.release)]  # ordered newest first
     newer_count = sum(1 for release in newer_releases if release.ready)
-    if service.supports_auto_deploy and newer_count >= MIN_RETAINED_BUILDS:
+    is_built_by_render = service.supports_auto_deploy  # as opposed to running a prebuilt image
+    if is_built_by_render and newer_count >= MIN_RETAINED_BUILDS:
         yield (
             f"{newer_count} builds are newer than {goal.label}. Render keeps a limited number, depending on the plan, "
             "and rejects the request if this one is gone."
