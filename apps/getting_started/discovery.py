@@ -97,16 +97,20 @@ def discover_resources(
         resources = provider.discover_resources(config)
     except ProviderError as error:
         raise InvalidInputError(f"{error} Nothing was saved.", field="token") from None
-    if not resources and provider.requires_runner:
-        raise InvalidInputError(
+    if not resources:
+        raise _build_no_resources_error(provider, runner)
+    return [replace(resource, settings={**settings, **resource.settings}) for resource in resources]
+
+
+def _build_no_resources_error(provider: Provider, runner: Runner | None) -> InvalidInputError:
+    if provider.requires_runner:
+        return InvalidInputError(
             f"The runner “{runner}” has no [{provider.runner_kind}.NAME] table. Add one to its runner.toml, restart "
             "the runner and load the resources again.",
             field="runner",
         )
-    if not resources:
-        raise InvalidInputError(
-            f"{provider.name} accepted the token, but no resources were found. Check the token's permissions, "
-            f"or create a resource in {provider.name} first. Nothing was saved.",
-            field="token",
-        )
-    return [replace(resource, settings={**settings, **resource.settings}) for resource in resources]
+    return InvalidInputError(
+        f"{provider.name} accepted the token, but no resources were found. Check the token's permissions, "
+        f"or create a resource in {provider.name} first. Nothing was saved.",
+        field="token",
+    )

@@ -69,7 +69,7 @@ def find_blocked_requesters(
 def _exclude_requester(
     approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_id: UUID
 ) -> list[list[UUID]]:
-    """Remove the requester from each slot and, if one vote is enough, their suspected duplicate accounts."""
+    """Remove the requester from each vote's candidates and, if one vote is enough, their likely duplicate accounts."""
     excluded_ids = {requester_id}
     needs_single_vote = len(eligible_ids) == 1
     if needs_single_vote:  # a second account would let the requester approve alone

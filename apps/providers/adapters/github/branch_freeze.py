@@ -87,7 +87,7 @@ def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: Attemp
             if is_partly_deleted:
                 return mark_partial(outcome, "Only some of the freeze rulesets were deleted.")
             return outcome
-    return outcome
+    return outcome  # every deletion succeeded, so report the last one
 
 
 def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: str, ruleset_id: object) -> Outcome:

@@ -139,7 +139,7 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
 def _verify(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
-    """Verify the rollback. It has failed if there is a failed deployment other than the one seen before this step."""
+    """Verify the rollback from the latest observation. A deployment that had failed before this step is ignored."""
     if observation.state is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary)
     baseline = attempt.baseline_readings or {}

@@ -60,7 +60,7 @@ class GroupPlanner:
             self.notes.append(("warning", match.warning))
 
     def add_cron_job(self, member: Member) -> None:
-        """Plan a CronJob's images, after the other workloads, whose targets it follows. Raises ProviderError."""
+        """Plan a CronJob's images from the other workloads' targets, so call it after them. Raises ProviderError."""
         is_rollback = self.call.action == ROLLBACK.name
         template = member.workload.template
         image_plan = cron_jobs.plan_images(member, self.targets, is_rollback=is_rollback)
@@ -69,12 +69,13 @@ class GroupPlanner:
         current_images = cron_jobs.get_images(template)
         # If another workload is pinned to a digest of the same image, use that digest too.
         new_images = {name: self.pinned_images.get(image, image) for name, image in image_plan.images.items()}
-        changed = [name for name, image in new_images.items() if image != current_images[name]]
-        if changed:
+        changed_containers = [name for name, image in new_images.items() if image != current_images[name]]
+        if changed_containers:
             new_fingerprint = revisions.compute_fingerprint(cron_jobs.set_images(template, new_images))
-            undo = {"images": {name: current_images[name] for name in changed}}
+            undo = {"images": {name: current_images[name] for name in changed_containers}}
             self._append(member, new_fingerprint, {"images": new_images}, undo, changes=True)
-            self.notes += [("ok", f"{member}: {current_images[name]} → {new_images[name]}.") for name in changed]
+            for name in changed_containers:
+                self.notes.append(("ok", f"{member}: {current_images[name]} → {new_images[name]}."))
             limits = (
                 f"{member} has no revision history, so only its images are restored. Its schedule, command, "
                 "environment and other settings keep their current values. Jobs that have started are not stopped."
@@ -107,7 +108,12 @@ class GroupPlanner:
         undo = rollback.build_inverse(member_call, observation)
         undo_parameters = undo.parameters if undo else {}
         self._append(member, target.fingerprint, member_call.parameters, undo_parameters, changes=True)
+        self._add_change_notes(member, target, resolved)
+        self.refusals += resolved.refusals
 
+    def _add_change_notes(self, member: Member, target: Revision, resolved: ResolvedParameters) -> None:
+        """Note the workload's image change, then copy the notes of its own plan, each labelled with its name."""
+        image = member.get_image(target)
         source = member.get_image()
         if member.current:
             source += f" (revision {member.current.reference})"
@@ -115,7 +121,6 @@ class GroupPlanner:
         for level, text in resolved.notes[1:]:  # the first note only names the target revision again
             labelled_text = text if str(member) in text else f"{member}: {text}"
             self.notes.append((level, labelled_text))
-        self.refusals += resolved.refusals
 
     def _build_member_call(self, member: Member, target: Revision) -> ActionCall:
         """Return the member's own call. The release's digest applies to every member with the primary's image."""
