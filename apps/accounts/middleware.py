@@ -206,6 +206,7 @@ def _select_person(request: Request, people: list[Person]) -> Person:
     )
 
     selection_changed = str(person.organisation_id) != session_organisation_id
+    # With a single membership there is no choice to remember, unless the session has an outdated one to replace.
     needs_saved_selection = len(people) > 1 or bool(session_organisation_id)
     if selection_changed and needs_saved_selection:
         request.session[ORGANISATION_SESSION_KEY] = str(person.organisation_id)

@@ -162,14 +162,9 @@ def change_environment(
     Approved plans keep the connections that they named. Raises ForbiddenError, InvalidInputError, or
     ApplicationError if the name is in use.
     """
-    # Lock order: approval requests first, as voters do. Then the organisation before the environment, so that a
-    # concurrent freeze covers the current connections.
+    # Lock the approval requests first, in the same order as voters do.
     open_requests = _lock_open_requests(environment) if kind is not None else []
-    lock_organisation(environment.organisation_id)
-    if name is not None and name != environment.name:
-        # A rename needs a stronger row lock than `lock_environment` takes, and upgrading later could deadlock.
-        Environment.objects.select_for_update().get(pk=environment.pk)
-    environment = lock_environment(environment)
+    environment = _lock_for_change(environment, new_name=name)
     permissions.may_manage_services(by).raise_if_denied()
 
     if name is not None:
@@ -183,17 +178,7 @@ def change_environment(
     if requires_verification_in != "unchanged":
         changes += set_requirement(environment, requires_verification_in)
     changes += _set_readiness_requirement(environment, requires_rollback_readiness)
-
-    # Record the provider accounts that production uses both before and after its connections change.
-    record_production_accounts(environment)
-    connections = connections or {}
-    role_changes = _set_roles(environment, connections, by)
-    changes += role_changes
-    if role_changes and "hosting" in connections:
-        _forget_host_findings(environment)  # what the previous hosting provider reported no longer applies
-    if role_changes or environment.kind != old_kind:
-        record_production_accounts(environment)
-        sync_blocked_connections(environment.organisation_id)
+    changes += _change_connections(environment, connections or {}, by, has_new_kind=environment.kind != old_kind)
 
     if changes:
         environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes"])
@@ -203,6 +188,30 @@ def change_environment(
             events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=sources, **names
         )
     return environment
+
+
+def _lock_for_change(environment: Environment, new_name: str | None) -> Environment:
+    # Lock the organisation before the environment, so that a concurrent freeze covers the current connections.
+    lock_organisation(environment.organisation_id)
+    if new_name is not None and new_name != environment.name:
+        # A rename needs a stronger row lock than `lock_environment` takes, and upgrading later could deadlock.
+        Environment.objects.select_for_update().get(pk=environment.pk)
+    return lock_environment(environment)
+
+
+def _change_connections(
+    environment: Environment, connections: Mapping[str, Connection | None], by: Actor, *, has_new_kind: bool
+) -> list[str]:
+    """Set the connections by role, refresh what depends on them or on the kind, and describe each change."""
+    # Record the provider accounts that production uses both before and after its connections change.
+    record_production_accounts(environment)
+    changes = _set_roles(environment, connections, by)
+    if changes and "hosting" in connections:
+        _forget_host_findings(environment)  # what the previous hosting provider reported no longer applies
+    if changes or has_new_kind:
+        record_production_accounts(environment)
+        sync_blocked_connections(environment.organisation_id)
+    return changes
 
 
 def _set_verification_settings(

@@ -182,10 +182,10 @@ def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:
 def _format_approvers(rule: Approvals) -> str:
     if rule.needs_no_approval:
         return "no approval is required"
-    quorum = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
-    separator = " and " if rule.all_of else " or "
-    roles = separator.join(rule.roles)
-    return f"{quorum}{roles} must approve"
+    if rule.all_of:
+        return f"{' and '.join(rule.roles)} must approve"
+    roles = " or ".join(rule.roles)
+    return f"{roles} must approve" if rule.needed == 1 else f"{rule.needed} of {roles} must approve"
 
 
 def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

@@ -134,6 +134,20 @@ def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem
     worst = min(confirmed, key=lambda problem: states_worst_first.index(problem.confirmed_state))
     state = ReadinessState(worst.confirmed_state)
 
+    is_news = _update_notified_cause(cause, recipient, problems, state, worst.message)
+    if not is_news:
+        return None
+
+    # Also name the environments in which this state is not confirmed yet; one confirmation covers them all.
+    environments = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
+    fix = Fix(worst.fix_instruction, worst.fix_url) if worst.fix_instruction else None
+    return Change(state, worst.message, environments, fix)
+
+
+def _update_notified_cause(
+    cause: str, recipient: Recipient, problems: Sequence[Problem], state: ReadinessState, message: str
+) -> bool:
+    """Update the record of what the recipient knows about this cause. Return True if they need a new notification."""
     identity = {"organisation_id": recipient.organisation_id, "recipient_id": recipient.pk, "cause": cause}
     notified = NotifiedCause.objects.filter(**identity).first()
     if notified is None:
@@ -144,16 +158,12 @@ def _record_failure(cause: str, recipient: Recipient, problems: Sequence[Problem
     is_repeat = bool(notified.state) and state in (notified.state, ReadinessState.UNKNOWN)
     if is_repeat:
         notified.save(update_fields=["environment_ids"])
-        return None
+        return False
     notified.state = state
-    notified.message = worst.message
+    notified.message = message
     notified.notified_at = database_now()
     notified.save()
-
-    # Also name the environments in which this state is not confirmed yet; one confirmation covers them all.
-    environments = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
-    fix = Fix(worst.fix_instruction, worst.fix_url) if worst.fix_instruction else None
-    return Change(state, worst.message, environments, fix)
+    return True
 
 
 def _record_resolutions(cause: str, problems: Sequence[Problem], audience: Audience) -> list[RecipientChange]:
