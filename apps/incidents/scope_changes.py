@@ -108,11 +108,11 @@ def remove_environment(incident: Incident, environment: Environment, *, by: Acto
 
 @transaction.atomic
 def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident:
-    """Make `environment` the primary one, even after the incident is resolved. Idempotent.
+    """Make `environment` the incident's primary one, even after the incident is resolved. Idempotent.
 
-    The new environment replaces the previous one and inherits its impact. The previous one stays affected if it has an
-    unfinished run, or if the new one was already affected. A commander without access to the new environment is
-    unassigned. Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`.
+    An environment that is new to the incident replaces the old primary and inherits its impact. One that was already
+    affected only swaps places with it. The old primary also stays affected while it has an unfinished run.
+    Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`.
     """
     incident = _lock_for_change(incident, by)
     if environment.pk == incident.environment_id:

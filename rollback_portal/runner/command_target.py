@@ -108,6 +108,7 @@ class CommandTarget:
         return self._execute(command, arguments, context)
 
     def _execute(self, command: Command, arguments: Mapping[str, object], context: JobContext) -> JobResult:
+        """Run the command. If it exits by itself, add what its exit code means to the result."""
         argv = command.build_argv(arguments)
         result = context.run(argv, command.directory, self.environment.variables)
         if result.status is not JobStatus.FINISHED or result.exit_code is None:

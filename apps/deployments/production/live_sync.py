@@ -106,6 +106,22 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
     environment.save(update_fields=["host_report"])
 
 
+def _find_unfinished_switch(environment: Environment, release: Deployment, live: LiveRelease) -> Rollout | None:
+    """Return a pending rollout if a new, unhealthy release must not count as live yet, otherwise None."""
+    cause = find_cause(environment, release)  # describes the rollback run, if any, that involves this release
+    is_run_switching_to_it = cause.is_target and not cause.is_switch_done
+    if cause.is_in_progress and (is_run_switching_to_it or cause.is_undo):  # an undo switches back to it
+        return Rollout(serving=None, desired=release)
+
+    # If the provider's switch did not finish, the old release may still be serving, so require other evidence.
+    is_confirmed_by_url = matches_version(release, environment.url_report.get("version", ""))
+    is_confirmed_by_run = cause.is_target and cause.is_switch_done
+    is_confirmed_elsewhere = is_confirmed_by_run or is_confirmed_by_url
+    if live.is_unconfirmed and not is_confirmed_elsewhere:
+        return Rollout(serving=None, desired=release, stuck_reason=UNCONFIRMED_SWITCH_REASON)
+    return None
+
+
 def _read_rollout(environment: Environment, report: HostReport, live: LiveRelease) -> Rollout:
     """Work out from the provider's report which deployment is serving and which is being rolled out (`desired`).
 
@@ -116,7 +132,7 @@ def _read_rollout(environment: Environment, report: HostReport, live: LiveReleas
         return get_or_create_release(environment, reference, report.deployments.get(reference), report.fetched_at)
 
     desired = resolve(live.moving_to) if live.moving_to else None
-    reference = get_served_reference(live)
+    reference = get_served_reference(live)  # if traffic is split, the incoming release; `live.reference` is the old one
     if not reference:
         return Rollout(serving=None, desired=desired, stuck_reason=live.stuck_reason)
     release = resolve(reference)
@@ -126,19 +142,9 @@ def _read_rollout(environment: Environment, report: HostReport, live: LiveReleas
         return Rollout(serving=resolve(live.reference), desired=desired, stuck_reason=live.stuck_reason)
 
     if live.problem and environment.live and release != environment.live:
-        # The provider reports a new but unhealthy release. Do not count it as live while a rollback run is still
-        # switching to it, whether as its target or to undo the rollback.
-        cause = find_cause(environment, release)
-        is_switch_pending = cause.is_target and not cause.is_switch_done
-        if cause.is_in_progress and (is_switch_pending or cause.is_undo):
-            return Rollout(serving=None, desired=release)
-
-        # If the provider's switch did not finish, the old release may still be serving, so require other evidence.
-        is_confirmed_by_url = matches_version(release, environment.url_report.get("version", ""))
-        is_confirmed_by_run = cause.is_target and cause.is_switch_done
-        is_confirmed_elsewhere = is_confirmed_by_run or is_confirmed_by_url
-        if live.is_unconfirmed and not is_confirmed_elsewhere:
-            return Rollout(serving=None, desired=release, stuck_reason=UNCONFIRMED_SWITCH_REASON)
+        unfinished_switch = _find_unfinished_switch(environment, release, live)
+        if unfinished_switch is not None:
+            return unfinished_switch
     return Rollout(serving=release, desired=desired, stuck_reason=live.stuck_reason)
 
 
@@ -157,7 +163,7 @@ def _apply_serving_release(
             # No rollout is in progress and the live release is unchanged, so any earlier rollout was abandoned.
             environment = record_undone_rollout(environment, release, report.host)
 
-    hosted_previous = report.find(environment.live) if environment.live else None
+    previous_live_entry = report.find(environment.live) if environment.live else None
     has_problem = "live_problem" in environment.host_report
     sighting = Sighting(
         deployment=release,
@@ -169,7 +175,7 @@ def _apply_serving_release(
         is_pinned=report.pinned is not None,
         has_problem=has_problem,
         has_recovered=had_problem and not has_problem,
-        has_previous_served=bool(hosted_previous and hosted_previous.served_production),
+        has_previous_served=bool(previous_live_entry and previous_live_entry.served_production),
     )
     return apply_sighting(environment, sighting)
 
@@ -194,7 +200,7 @@ def _is_being_replaced(environment: Environment) -> bool:
     """Return True if a rollback run is still switching from the live release to another one."""
     if environment.live is None:
         return False
-    cause = find_cause(environment, environment.live)
+    cause = find_cause(environment, environment.live)  # describes the run, if any, that involves the live release
     is_switching = cause.is_in_progress and not cause.is_switch_done
     return is_switching and not cause.is_target
 
@@ -368,28 +374,32 @@ def _store_url_report(environment: Environment, version: str, observed_at: datet
     if get_hosting_connection(locked_env) or not is_second_sighting:
         return
 
+    release = _resolve_reported_version(locked_env, version, observed_at)
+    if release is not None:
+        apply_sighting(locked_env, Sighting(release, SOURCE_PUBLIC_URL, "the public URL", observed_at))
+
+
+def _resolve_reported_version(environment: Environment, version: str, observed_at: datetime) -> Deployment | None:
+    """Return the deployment with this version, reference or commit, creating it if needed, or None if several match."""
     version_filter = Q(version=version) | Q(reference=version)
     if len(version) >= SHORT_COMMIT_LENGTH:
         version_filter |= Q(commit__startswith=version)
-    matches = list(locked_env.deployments.filter(version_filter)[:2])  # two are enough to detect ambiguity
+    matches = list(environment.deployments.filter(version_filter)[:2])  # two are enough to detect ambiguity
     if not matches:
-        matches = list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
-    if len(matches) > 1:
-        return
-    if matches:
-        release = matches[0]
-    else:
-        release = get_or_create_release(locked_env, reference=version, hosted=None, observed_at=observed_at)
-    apply_sighting(locked_env, Sighting(release, SOURCE_PUBLIC_URL, "the public URL", observed_at))
+        matches = list(environment.deployments.filter(version__in=list_spellings(version))[:2])
+    if not matches:
+        return get_or_create_release(environment, reference=version, hosted=None, observed_at=observed_at)
+    return matches[0] if len(matches) == 1 else None
 
 
 def get_served_reference(live: LiveRelease) -> str:
     """Return the reference of the served release; during a partial rollout, that of the incoming release."""
-    rolling_out = [
-        reference for reference, percent in live.shares.items() if percent > 0 and reference != live.reference
+    percent_by_reference = live.shares
+    incoming = [
+        reference for reference, percent in percent_by_reference.items() if percent > 0 and reference != live.reference
     ]
-    if live.reference and len(rolling_out) == 1:
-        return rolling_out[0]
+    if live.reference and len(incoming) == 1:  # with several, it is unclear which one is being rolled out
+        return incoming[0]
     return live.reference
 
 
