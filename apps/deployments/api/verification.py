@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ninja import Query, Router
 from pydantic import Field
 
@@ -58,13 +60,19 @@ def _find_newest(environment: Environment, query: VerificationQuery) -> Deployme
             # A deployment registered under another version is not the one that the caller is asking about.
             matches = resolving.find_deployments(deployments.filter(discovered=True), commit)
 
+    _require_single_commit(query, matches)
+    return matches[0] if matches else None
+
+
+def _require_single_commit(query: VerificationQuery, matches: Sequence[Deployment]) -> None:
+    """Raise InvalidInputError if the query's abbreviated hash fits several of the deployments' commits."""
+    commit = query.commit.lower()
     short_hash = commit or parse_name(query.version).own_commit  # the version itself may name a commit
     releases = resolving.list_releases(matches)
     if short_hash:
-        commits = {release.commit for release in releases if release.commit.startswith(short_hash)}
-        if len(commits) > 1:
+        full_hashes = {release.commit for release in releases if release.commit.startswith(short_hash)}
+        if len(full_hashes) > 1:
             raise resolving.build_ambiguity_error(commit or query.version, releases, advice="Use the full commit hash.")
-    return matches[0] if matches else None
 
 
 def _may_have_commit(deployment: Deployment, commit: str) -> bool:

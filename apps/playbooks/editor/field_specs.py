@@ -158,9 +158,9 @@ def preserve_notation(spec: FieldSpec, old: object, new: object) -> object:
         return old
     if spec.kind == "rows" and isinstance(old, list) and isinstance(new, list):
         return _preserve_rows_notation(spec.row_spec, old, new)
-    if spec.kind == "named" and isinstance(old, dict) and isinstance(new, dict):
+    if spec.kind == "named" and isinstance(old, dict) and isinstance(new, dict):  # rows keyed by name
         return {name: preserve_notation(spec.row_spec, old.get(name), row) for name, row in new.items()}
-    if spec.kind in ("group", "rule") and isinstance(old, dict) and isinstance(new, dict):
+    if spec.kind in ("group", "rule") and isinstance(old, dict) and isinstance(new, dict):  # fixed keys
         return _preserve_group_notation(spec, old, new)
     return new
 

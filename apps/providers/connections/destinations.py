@@ -131,10 +131,17 @@ def list_differences(connection: Connection, credentials: Mapping[str, object]) 
         if value != previous_value:
             differences.append(Difference(field.label, str(value or "not set"), str(previous_value or "not set")))
 
-    # Some credentials, such as a CA certificate, also select the server. They are compared by hash.
+    return differences + _compare_fingerprints(provider, bound, credentials)
+
+
+def _compare_fingerprints(
+    provider: Provider, bound: Destination, credentials: Mapping[str, object]
+) -> list[Difference]:
+    """Return the changed credentials that identify the server, such as a CA certificate. `bound` has the old hashes."""
     if bound.fingerprints is None:  # none were recorded, so there is nothing to compare
-        return differences
+        return []
     fingerprints = _fingerprint_credentials(provider, credentials)
+    differences = []
     for field in provider.credentials:
         if bound.fingerprints.get(field.name) != fingerprints.get(field.name):
             differences.append(Difference(field.label, "replaced" if field.name in credentials else "removed"))

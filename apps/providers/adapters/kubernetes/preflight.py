@@ -58,10 +58,7 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
 
 
 def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
-    """Test a Helm rollback to the previous revision with a server-side dry run. Raises ProviderError.
-
-    Missing permissions are errors. An invalid object affects only rollbacks to its own revision, so it is a warning.
-    """
+    """Test a Helm rollback to the previous revision with a server-side dry run. Raises ProviderError."""
     history = helm_records.list_revisions(access, ref)
     deployed = helm_releases.find_deployed(history) or history[0]
     earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED)
@@ -69,25 +66,30 @@ def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[F
     previous = next((revision for revision in earlier if revision.fingerprint != deployed.fingerprint), deployed)
 
     cluster = manifests.ObjectReader(access, ref)
-    current_objects = helm_releases.list_current_objects(access, ref, history)
+    current_objects = helm_releases.list_current_objects(access, ref, history)  # includes leftovers of failed upgrades
     previous_objects = helm_releases.list_objects(access, ref, previous)
     deletion_candidates = helm_deletions.removed_objects(cluster, current_objects, previous_objects)
     deletion_plan = helm_deletions.plan(cluster, current_objects, previous_objects)
+
     # Also test the objects that the deployed revision added, because it becomes the target after the next release.
     deployed_objects = helm_releases.list_objects(access, ref, deployed)
     added_since_previous = helm_deletions.removed_objects(cluster, deployed_objects, previous_objects)
     objects_to_apply = [*previous_objects, *added_since_previous]
     objects_to_delete = helm_deletions.select_listed(cluster, deletion_candidates, deletion_plan.parameters)
     dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
+    return _report_dry_run(dry_run, previous.number)
 
+
+def _report_dry_run(dry_run: helm_dry_run.DryRunResult, revision_number: int) -> list[Finding]:
+    """Report missing permissions as errors. An invalid object affects only this revision, so it is a warning."""
     findings = [Finding("error", message, "rights", may_write=False) for message in dry_run.forbidden]
     findings += [
-        Finding("warning", f"A rollback to revision {previous.number} would fail. {message}", "dry_run")
+        Finding("warning", f"A rollback to revision {revision_number} would fail. {message}", "dry_run")
         for message in dry_run.invalid
     ]
     findings += [Finding("warning", message, "dry_run") for message in dry_run.warnings]
     return findings or [
-        Finding("ok", f"A dry run of a rollback to revision {previous.number} passed.", "dry_run", may_write=True)
+        Finding("ok", f"A dry run of a rollback to revision {revision_number} passed.", "dry_run", may_write=True)
     ]
 
 

@@ -41,16 +41,24 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     """Warn about project settings that affect the switch. Raises ProviderError."""
     production = production_state.fetch_production(access)
     if call.action == ROLLBACK.name:
-        if not production.skew_protection_hours:
-            return ResolvedParameters()
-        old_deployment = production.live.reference or "the old deployment"
-        text = (
-            f"Skew protection keeps active sessions on {old_deployment} "
-            f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to move "
-            "them sooner."
-        )
-        return ResolvedParameters(notes=(("warning", text),))
+        return _warn_about_rollback(production)
+    return _warn_about_promotion(production, call)
 
+
+def _warn_about_rollback(production: production_state.ProductionState) -> ResolvedParameters:
+    if not production.skew_protection_hours:
+        return ResolvedParameters()
+    old_deployment = production.live.reference or "the old deployment"
+    text = (
+        f"Skew protection keeps active sessions on {old_deployment} "
+        f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to move "
+        "them sooner."
+    )
+    return ResolvedParameters(notes=(("warning", text),))
+
+
+def _warn_about_promotion(production: production_state.ProductionState, call: ActionCall) -> ResolvedParameters:
+    """Warn that promoting a deployment skips any rolling release stages and turns auto-promotion back on."""
     warnings = []
     if production.stages:
         stage_list = ", ".join(f"{percent:g}%" for percent in production.stages)

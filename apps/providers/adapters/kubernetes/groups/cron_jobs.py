@@ -222,15 +222,19 @@ def _plan_from_jobs(
         return
     if tag == target_version:
         return
-    is_current = tag == primary.get_version()
+    is_current = tag == primary.get_version()  # without a revision, this is the version that it runs now
     if not is_current and versions.index(tag) < versions.index(target_version):
         return  # the image is already older than the target
 
     target_image = f"{get_repository(image)}:{target_version}"
     if job_image := _find_job_image(cron_job, container, target_image):
         plan.images[container] = job_image
-        return
+    else:
+        _report_unproven_image(plan, cron_job, container, image, target_image)
 
+
+def _report_unproven_image(plan: ImagePlan, cron_job: Member, container: str, image: str, target_image: str) -> None:
+    """Block the plan because `target_image` may not exist, or only warn if the CronJob is suspended."""
     problem = (
         f"{cron_job} has no revision history, and no workload or retained Job shows that {target_image} exists. If it "
         f"does, run: kubectl set image --namespace {cron_job.workload.ref.namespace} {cron_job} "
