@@ -64,7 +64,7 @@ def get_budget(provider_slug: str) -> Budget:
 
 
 def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
-    """Count a check against the account's budget, or return False if it has to wait for the next window."""
+    """Count one readiness check against the provider's request budget. Return False if it must wait for more budget."""
     budget = get_budget(account.provider)
     # A check that is not urgent must leave part of the budget for those that are.
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
@@ -107,8 +107,8 @@ def _postpone_checks(connection: Connection) -> None:
 
     Locks the rows in ID order, to avoid deadlocks.
     """
-    is_same_account = Q(connection=connection) | Q(role="hosting", connection__provider=connection.provider)
-    links = EnvironmentConnection.objects.filter(is_same_account, organisation=connection.organisation_id)
+    may_share_rate_limit = Q(connection=connection) | Q(role="hosting", connection__provider=connection.provider)
+    links = EnvironmentConnection.objects.filter(may_share_rate_limit, organisation=connection.organisation_id)
     rows = EnvironmentReadiness.objects.filter(environment__in=links.values("environment"))
     locked_ids = rows.select_for_update(of=("self",), no_key=True).order_by("pk").values("pk")
     throttled_until = Greatest("throttled_until", Now() + BACKOFF)

@@ -103,7 +103,7 @@ def main(arguments: Sequence[str]) -> int:
         stream.reconfigure(errors="replace")  # type: ignore[union-attr]  # the terminal may lack a character
     try:
         result = command.run(from_environment(), args)
-        if command.format_result:
+        if command.format_result:  # otherwise the command prints its own output
             if args.json:
                 print(json.dumps(result, ensure_ascii=False, indent=2))
             else:

@@ -37,13 +37,12 @@ class Configuration:
         return self.targets[job.kind, job.target]
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Validate a job and return it ready to run, without changing anything. Raises JobRejectedError.
-
-        The access check, which tests the runner's own permissions, is handled here because it applies to every kind of
-        target. If it names no target, only the runner's state directory is tested, by the executor.
-        """
+        """Validate a job and return it ready to run, without changing anything. Raises JobRejectedError."""
         if job.operation != access.CHECK_OPERATION:
             return self.get_target(job).prepare(job)
+
+        # The access check tests the runner's own permissions, in the same way for every kind of target.
+        # Without a target, the executor tests only the runner's state directory.
         target = self.get_target(job) if job.target else None
 
         def check_access(context: JobContext) -> JobResult:

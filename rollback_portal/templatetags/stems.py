@@ -95,8 +95,8 @@ def _render_stem(x: float, metric: MetricResult, max_value: float) -> SafeString
 
 
 def _render_latest_label(x: float, metric: MetricResult) -> SafeString:
-    """Render the latest value in the top margin, which no stem reaches."""
-    is_in_right_half = x > 50
+    """Render the latest value above the plot. `x` is a percentage of the chart's width."""
+    is_in_right_half = x > 50  # the text extends towards the centre, so that it is not clipped
     anchor = "end" if is_in_right_half else "start"
     dx = 5 if is_in_right_half else -5
     template = '<text class="strong" x="{}%" y="10" dx="{}" text-anchor="{}">{}</text>'

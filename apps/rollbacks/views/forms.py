@@ -41,7 +41,7 @@ class FilterForm(forms.Form):
         if not self.is_valid():
             return rollbacks
         filters = self.cleaned_data
-        if filters["state"]:
+        if filters["state"]:  # a rollback in a group is listed under the group's state
             rollbacks = rollbacks.filter(Q(group=None, state=filters["state"]) | Q(group__state=filters["state"]))
         if filters["service"]:
             rollbacks = rollbacks.filter(service__slug=filters["service"])

@@ -85,7 +85,7 @@ def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
         commit = refs.resolve_commit(access, call.parameters["commit"])
     except AccessDeniedError as error:
         return DestructivePreview(loses="", safety_copy="", refusals=(str(error),))
-    comparison = refs.compare(access, commit, head_sha)
+    comparison = refs.compare(access, commit, head_sha)  # `ahead` counts the branch's commits that would be lost
     return DestructivePreview(
         loses=_describe_loss(branch, commit, head_sha, comparison),
         safety_copy=(

@@ -131,6 +131,7 @@ def _start_tls(smtp: SmtpSession, server_name: str) -> None:
 
 
 def _authenticate(smtp: SmtpSession, access: ConnectionConfig) -> None:
+    """Sign in with OAuth if it is configured, or else with a password. Without either, stay anonymous."""
     user = access.settings.get("user", "").strip()
     host = urlsplit(access.base_url).hostname or ""
     if token_request := smtp_oauth.build_token_request(host, {**access.settings, **access.credentials}):

@@ -36,7 +36,7 @@ def fetch_domain_statuses(access: ConnectionConfig) -> DomainStatuses:
     """List the sending domains. Raises ProviderError."""
     response = API.read(access, "/domains", {"limit": 100})
     if response.status in (401, 403) and get_error_name(response) == RESTRICTED_KEY_ERROR:
-        return DomainStatuses(response, None)
+        return DomainStatuses(response, None)  # a send-only key is valid, but cannot list domains
     domains = dig(response.json(), "data") if response.ok else None
     if not isinstance(domains, list):
         raise API.build_read_error(access, response, "The sending domain list")

@@ -17,6 +17,7 @@ from apps.accounts.visibility import can_see, get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.incidents import streams
 from apps.incidents.page.situation import build_header_context
+from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
 from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
 from apps.rollbacks.groups.views.viewer_context import build_viewer_context
@@ -58,7 +59,7 @@ def group_controls(request: Request, pk: UUID) -> HttpResponse:
 
 
 def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
-    """Render the page. The approval form keeps what was posted, or what was saved before reauthentication."""
+    """Render a rollback group's page. The approval form keeps what the user had entered."""
     # Live updates resume from this event. Read it before the page's data, so that no change in between is missed.
     cursor = stream.get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
@@ -71,20 +72,26 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         "strip": build_header_context(incident) if can_see(request.person, incident) else None,  # the incident header
         "services": list(dict.fromkeys(member.run.service for member in progress.members)),
     }
+    if submitted := _get_submitted_approval(request, pk, progress.group):
+        context["submitted"] = submitted
+    return render(request, "rollbacks/groups/detail.html", context, status=status)
 
+
+def _get_submitted_approval(request: Request, pk: UUID, group: RollbackGroup) -> dict[str, object] | None:
+    """Return the approval form's values from this POST, or from one that reauthentication interrupted, or None."""
     approval_url = reverse("rollbacks:create_group_approval", args=[pk])
     form: QueryDict | None = request.POST
     if not form:
         form = pop_pending_form(request, approval_url)
-    if form:
-        # Accepted risks and the confirmation apply only to the plans that the user reviewed.
-        is_same_plan = form.get("plan_hash") == progress.group.plan_hash
-        context["submitted"] = {
-            "accepts": form.getlist("accepts") if is_same_plan else [],
-            "confirm": form.get("confirm", "") if is_same_plan else "",
-            "note": form.get("note", ""),
-        }
-    return render(request, "rollbacks/groups/detail.html", context, status=status)
+    if not form:
+        return None
+    # Accepted risks and the typed confirmation apply only to the plans that the user reviewed.
+    is_same_plan = form.get("plan_hash") == group.plan_hash
+    return {
+        "accepts": form.getlist("accepts") if is_same_plan else [],
+        "confirm": form.get("confirm", "") if is_same_plan else "",
+        "note": form.get("note", ""),
+    }
 
 
 def get_progress_or_404(request: Request, pk: UUID) -> GroupProgress:
@@ -94,7 +101,7 @@ def get_progress_or_404(request: Request, pk: UUID) -> GroupProgress:
 
 
 def get_first_member_or_404(request: Request, pk: UUID) -> Rollback:
-    """Return the first member whose own page the viewer may open. Raises `NotFoundError` or `ForbiddenError`."""
+    """Return the group's first rollback that the viewer may open. Raises `NotFoundError` or `ForbiddenError`."""
     members = list(Rollback.objects.visible_to(request.person).filter(group_id=pk).order_by("number"))
     if not members:
         raise NotFoundError("Not found.")
