@@ -26,7 +26,7 @@ def build_playbook_rule(definition: Definition, revision_number: int, severity: 
 
 
 def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> SubjectPolicy:
-    """Convert the approvals of a playbook or of one of its steps into a rule called `name`."""
+    """Convert a playbook's or step's approvals into a rule. A `fallback` rule applies only if no other matches."""
     requirement = ApprovalRequirement(
         all_of=list(approvals.all_of), any_of=list(approvals.any_of), needed=approvals.needed
     )

@@ -91,7 +91,7 @@ def parse_due_fields(text: str, title: str) -> dict[str, int]:
     """Return a checklist item's deadline fields, from “within …” in its text or a period in its checklist's title."""
     deadline = DEADLINE_RE.search(text)
     deadline_phrase = deadline.group() if deadline else ""
-    for phrase in (deadline_phrase, title):
+    for phrase in (deadline_phrase, title):  # the item's own deadline takes precedence
         period = SINGLE_UNIT_RE.sub("1 ", phrase)  # “an hour” becomes “1 hour”
         # Business days count anywhere in the text, even without “within”.
         business_days = BUSINESS_DAYS_RE.search(text) or BUSINESS_DAYS_RE.search(period)
@@ -139,17 +139,7 @@ def parse_trigger(text: str) -> dict[str, object]:
         return {}
 
     signal, signal_unit = signals[0]
-    [threshold_match] = thresholds
-    amount = parse_number(threshold_match[1])
-    written_unit = (threshold_match[2] or "").lower()
-    # Latency is not measured in percent, so “p95 above 50%” must mean 50% above its usual value.
-    is_latency = signal_unit == TIME
-    percent_means_increase = is_latency or RELATIVE_RE.search(text)
-    threshold: dict[str, object]
-    if written_unit == "%" and percent_means_increase:
-        threshold = {"above_usual_percent": round_amount(amount)}
-    else:
-        threshold = _convert_threshold(amount, written_unit, signal_unit)
+    threshold = _parse_threshold(thresholds[0], signal_unit, text)
     if not threshold:
         return {}
 
@@ -161,8 +151,20 @@ def parse_trigger(text: str) -> dict[str, object]:
     return trigger
 
 
+def _parse_threshold(match: re.Match[str], signal_unit: str, sentence: str) -> dict[str, object]:
+    """Convert a matched threshold, such as “above 5%”, to trigger fields. Return {} if its unit does not fit."""
+    amount = parse_number(match[1])
+    written_unit = (match[2] or "").lower()
+    # Latency is not measured in percent, so “p95 above 50%” must mean 50% above its usual value.
+    is_latency = signal_unit == TIME
+    percent_means_increase = is_latency or RELATIVE_RE.search(sentence)
+    if written_unit == "%" and percent_means_increase:
+        return {"above_usual_percent": round_amount(amount)}
+    return _convert_threshold(amount, written_unit, signal_unit)
+
+
 def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, object]:
-    """Convert a threshold to the signal's unit. Return an empty dict if the units are incompatible."""
+    """Convert a threshold written in `unit` to the metric's `signal_unit`. Return {} if they are incompatible."""
     if unit in ("x", "times"):
         increase_percent = (amount - 1) * 100  # “3x” is 200% above the usual value
         return {"above_usual_percent": round_amount(increase_percent)} if amount > 1 else {}

@@ -213,8 +213,8 @@ def estimate_run_minutes(definition: Definition, catalogue: Catalogue) -> float:
     hosts = catalogue.get_hosts(definition)
     step_minutes = sum(_get_declared_seconds(step, catalogue, hosts) for step in definition.steps) / 60
     approval_minutes = sum(step.approvals.due_minutes or 0 for step in definition.steps if step.approvals)
-    declared_minutes = definition.recovery.usual_minutes if definition.recovery else None
-    execution_minutes = max(step_minutes + approval_minutes, declared_minutes or 0)
+    author_estimate = definition.recovery.usual_minutes if definition.recovery else None  # for the whole playbook
+    execution_minutes = max(step_minutes + approval_minutes, author_estimate or 0)
     return execution_minutes + get_hold_minutes(definition)
 
 

@@ -73,7 +73,7 @@ def claim_outages(organisation_id: UUID) -> list[Runner]:
     runners = list(unreported.select_for_update(no_key=True).order_by("name", "pk"))
     Runner.objects.filter(pk__in=[runner.pk for runner in runners]).update(outage_reported_at=Now())
     for runner in runners:
-        if not runner.revoked_at:
+        if not runner.revoked_at:  # a revoked runner is expected to disconnect
             record_event(events.RUNNER_DISCONNECTED, runner, by=SYSTEM, name=runner.name)
     return runners
 

@@ -60,7 +60,7 @@ class ConnectionState:
         playbook_writes = self.is_changed
         if playbook_writes:
             return errors
-        return [error for error in errors if error.may_write is not False]
+        return [error for error in errors if error.may_write is not False]  # False marks a missing write permission
 
     def _concerns_runner(self, error: Finding) -> bool:
         if error.code in (UNDECRYPTABLE_CODE, WITHHELD_CODE):
@@ -70,17 +70,17 @@ class ConnectionState:
 
 def list_connection_states(context: CheckContext, *, only_with_runner: bool = False) -> list[ConnectionState]:
     """Return the state of each connection that the playbook uses, checking those without a recent result."""
-    changed_roles = _list_changed_roles(context)
+    written_roles = _list_changed_roles(context)  # the connection roles through which the playbook makes changes
     read_roles = _list_read_roles(context)
-    links = EnvironmentConnection.objects.filter(environment=context.environment, role__in=changed_roles | read_roles)
+    links = EnvironmentConnection.objects.filter(environment=context.environment, role__in=written_roles | read_roles)
     if only_with_runner:
         links = links.filter(connection__runner__isnull=False)
     ordered_links = list(links.select_related("connection__runner").order_by("connection__name"))
-    changed_ids = {link.connection_id for link in ordered_links if link.role in changed_roles}
+    written_ids = {link.connection_id for link in ordered_links if link.role in written_roles}
     hosting_ids = {link.connection_id for link in ordered_links if link.role == "hosting"}
     unique_connections = dict.fromkeys(link.connection for link in ordered_links)  # one can have several roles
     return [
-        _build_state(context, connection, is_changed=connection.pk in changed_ids, is_host=connection.pk in hosting_ids)
+        _build_state(context, connection, is_changed=connection.pk in written_ids, is_host=connection.pk in hosting_ids)
         for connection in unique_connections
     ]
 
@@ -128,7 +128,7 @@ def _build_state(context: CheckContext, connection: Connection, *, is_changed: b
     if connection.checked_at is None:  # an edit has discarded the result
         message = "The connection was changed during its check."
         findings = [Finding("error", message, "changed", category=ErrorCategory.NO_RESPONSE)]
-    elif host_report and host_report.problem:
+    elif host_report and host_report.problem:  # also report that the latest poll of the hosting provider failed
         category = host_report.error_category or ErrorCategory.NO_RESPONSE
         findings.append(Finding("error", host_report.problem, "polling", category=category))
     return ConnectionState(connection, provider, is_changed, findings)
@@ -142,16 +142,15 @@ def _is_runner_usable(context: CheckContext, connection: Connection) -> bool:
 
 
 def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_host: bool) -> datetime:
-    """Return the time before which a stored check is too old.
-
-    Returning `context.now` forces a new check, for example when newer evidence contradicts the stored one.
-    """
+    """Return the oldest time at which a stored connection check can be reused. `context.now` forces a new check."""
     findings = parse_findings(connection.findings)
-    if context.is_requested or _is_runner_upgraded(connection, findings):
+    is_requested_by_user = context.is_requested
+    if is_requested_by_user or _is_runner_upgraded(connection, findings):
         return context.now
 
-    host_report = context.host_report if is_host else None
+    host_report = context.host_report if is_host else None  # the latest poll of the hosting provider
     if connection.check_ok:
+        # The stored check passed, but repeat it if polling or planning has failed through this connection.
         has_poll_failed = bool(host_report and host_report.problem)
         if has_poll_failed or str(connection.pk) in _list_failed_ids(context):
             return context.now

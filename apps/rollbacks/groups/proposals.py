@@ -197,9 +197,9 @@ def _warn_about_conflicting_targets(drafts: Sequence[MemberDraft]) -> list[Membe
 
 
 def _find_rolled_back_release_ids(drafts: Sequence[MemberDraft]) -> set[UUID]:
-    """Return the IDs of the releases that these plans rule out as rollback targets.
+    """Return the IDs of the releases that any of these plans rolls back.
 
-    These are the releases that a plan removes, plus any plan's target that was built from a removed commit.
+    A plan's target is included too if it was built from a commit that one of the plans rolls back.
     """
     # Deployment filters, which start by matching nothing.
     has_removed_release = Q(pk=None)

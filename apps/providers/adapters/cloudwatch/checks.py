@@ -90,7 +90,10 @@ def _measure(
 def _evaluate(
     check: Check, parameters: Mapping[str, object], value: float | None, window: Window, samples: Series
 ) -> CheckResult:
-    """Compare the value with the thresholds, unless its samples are missing or stale."""
+    """Compare the value with the thresholds, unless its data is missing or stale.
+
+    `samples` maps the start of each minute, in epoch seconds, to the number of samples in it.
+    """
     last_minute = max((minute for minute, count in samples.items() if count), default=None)
     if value is None or last_minute is None:
         return evaluate_measurement(check, parameters, None, window_seconds=window.seconds)

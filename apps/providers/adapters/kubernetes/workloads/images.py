@@ -73,7 +73,8 @@ def list_pulled_images(templates: Iterable[object], main_image: str, current_ima
                 always_pulled.add(name)
     names.sort(key=lambda name: name != main_image)  # the main image first
 
-    # If the tag may now point to other code, a rollback pulls the main image by its recorded digest instead.
+    # A floating tag, or one that the current release reuses, may now point to other code. A rollback then pulls the
+    # main image by its recorded digest instead.
     pins_main_image = has_moving_tag(main_image) or main_image == current_image
     return tuple(
         ContainerImage(
@@ -112,7 +113,7 @@ def get_pinned_digest(template: object) -> str:
 
 
 def pin(template: dict[str, Any], image: str, digest: str) -> dict[str, Any]:
-    """Return the pod template with `digest`, if given, added to every use of `image`."""
+    """Return the pod template with `digest`, if given, added to every use of `image` and noted in an annotation."""
     pinned = deepcopy(template)
     if not digest or "@" in image:  # nothing to pin, or already pinned
         return pinned
