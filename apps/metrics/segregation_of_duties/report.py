@@ -68,33 +68,32 @@ class Change:
     @property
     def remarks(self) -> list[str]:
         """Sentences that flag where one person performed duties meant for two."""
-        requester_id = self.rollback.requester_id
-        publisher_id = self.rollback.revision.published_by_id
-        approver_names = {vote.person_id: vote.person.name for vote in self.votes}
         rule_editor_id = self.rule_change.actor_id if self.rule_change else None
         remarks = []
         if self.rollback.approval_request.break_glass_id is not None:
             remarks.append(f"{self.rollback.requester.name} bypassed approval using break-glass")
         elif not self.votes:
             remarks.append("No approval was required")
-        if publisher_id is not None and publisher_id == requester_id:
-            remarks.append(f"{self.rollback.requester.name} both published the playbook and proposed the rollback")
-        if publisher_id in approver_names:
-            remarks.append(f"{approver_names[publisher_id]} both published the playbook and approved the rollback")
-        if rule_editor_id is not None and rule_editor_id == requester_id:
-            remarks.append(
-                f"{self.rollback.requester.name} both last edited the approval rule and proposed the rollback"
-            )
-        if rule_editor_id in approver_names:
-            remarks.append(
-                f"{approver_names[rule_editor_id]} both last edited the approval rule and approved the rollback"
-            )
+        remarks += self._describe_dual_roles(self.rollback.revision.published_by_id, "published the playbook")
+        remarks += self._describe_dual_roles(rule_editor_id, "last edited the approval rule")
         for event in self.recent_rule_edits:
             rule = RuleDetails.parse(event.details)
             remarks.append(
                 f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{rule.name}” less "
                 "than 24 hours before the proposal"
             )
+        return remarks
+
+    def _describe_dual_roles(self, person_id: UUID | None, duty: str) -> list[str]:
+        """Flag the person who performed `duty` if they also proposed or approved the rollback."""
+        if person_id is None:
+            return []
+        approver_names = {vote.person_id: vote.person.name for vote in self.votes}
+        remarks = []
+        if person_id == self.rollback.requester_id:
+            remarks.append(f"{self.rollback.requester.name} both {duty} and proposed the rollback")
+        if person_id in approver_names:
+            remarks.append(f"{approver_names[person_id]} both {duty} and approved the rollback")
         return remarks
 
 

@@ -21,7 +21,7 @@ from apps.playbooks.git.conflicts import Conflict, find_conflict, is_older_commi
 from apps.playbooks.git.files import Checkout, PlaybookFile
 from apps.playbooks.linter.findings import ERROR, Finding
 from apps.playbooks.linter.linter import lint
-from apps.playbooks.models import Playbook, Revision
+from apps.playbooks.models import GitSource, Playbook, Revision
 from apps.playbooks.states import RevisionState
 
 
@@ -165,8 +165,8 @@ def _reject_duplicate_slugs(comparisons: Sequence[Comparison]) -> list[Compariso
 
 
 def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> bool:
-    """For a file that equals the latest revision, return whether to create or update the record of its last push."""
-    source = sources.find_source(playbook)
+    """Return whether to record where a file came from, even though its text already equals the latest revision."""
+    source = sources.find_source(playbook)  # the repository, path, commit and text of the last push
     if playbook.retired_at:
         return False
     if source is None:
@@ -175,7 +175,12 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if not sources.is_same_text(source.content, file.content):
         return True  # the file has caught up with an edit made in the portal
-    # The recorded text is current. Update the recorded location or commit only from a clean, up-to-date checkout.
+    return _has_new_location(source, file, checkout)
+
+
+def _has_new_location(source: GitSource, file: PlaybookFile, checkout: Checkout) -> bool:
+    """Return whether this push has a repository, commit or path to add to `source`, the record of the last push."""
+    # Only a clean, up-to-date Git checkout is trusted for that.
     if not checkout.is_git or file.has_uncommitted_changes or is_older_commit(source, checkout):
         return False
     adds_repository = bool(checkout.repository) and not source.repository

@@ -83,7 +83,13 @@ def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> Pa
     for follow_up_error in _iter_follow_up_errors(definition, environment):
         plan.reject(follow_up_error, "connection_missing")
 
-    # Each reading asks a provider for the current state of something that a step would change. It may reject the step.
+    _read_provider_state(plan, proposal_input, has_target=has_target)
+    plan.issues += iter_finding_issues(list_runner_warnings(environment, plan.steps))
+    return plan
+
+
+def _read_provider_state(plan: PartialPlan, proposal_input: ProposalInput, *, has_target: bool) -> None:
+    """Ask the providers for the current state of what each step would change, and record the steps that they reject."""
     target = proposal_input.target if has_target else None
     add_identity_parameters(plan.readings, (proposal_input.previous, target))
     proposal_input.read_policy.authorise_readings(plan.readings)
@@ -91,8 +97,6 @@ def build_partial_plan(proposal_input: ProposalInput, *, has_target: bool) -> Pa
     for reading in plan.readings:
         if rejection := reading.rejection:
             plan.reject(rejection, "step_rejected", rejection.position)
-    plan.issues += iter_finding_issues(list_runner_warnings(environment, plan.steps))
-    return plan
 
 
 def _get_unknown_names(proposal_input: ProposalInput, *, has_target: bool) -> set[str]:
@@ -108,7 +112,7 @@ def select_possible_steps(proposal_input: ProposalInput, *, has_target: bool) ->
     """Filter the playbook's steps by their `only_if` conditions, ignoring conditions whose value is not known yet."""
     unknown_names = _get_unknown_names(proposal_input, has_target=has_target)
     definition = proposal_input.definition
-    previous = proposal_input.previous
+    previous = proposal_input.previous  # the release that the run would replace
     target = proposal_input.target if has_target else None
     migrations = None
     if target and definition.kind == "rollback":

@@ -61,7 +61,7 @@ def list_preconditions(steps: Sequence[StepSpec]) -> list[StepSpec]:
         is_message = spec["kind"] == "action" and spec["role"] in MESSAGE_ROLES
         if spec["kind"] == "check":
             checks.append(spec)
-        elif not is_message:
+        elif not is_message:  # the first change
             # Row count checks need a baseline, so they cannot be evaluated in advance.
             return [check_step for check_step in checks if not check_step["check"].get("counts")]
     return []
