@@ -25,6 +25,7 @@ class RolloutStatus(StrEnum):
 def add_release(state: State, version: str, created: float, *, broken: bool = False, **variables: str) -> Record:
     """Store a release that does not serve yet. `number` counts from 1; each simulator derives its own IDs from it."""
     previous_variables = state["releases"][-1]["variables"] if state["releases"] else {}
+    # The fake commit and image digest are both derived from this hash.
     content_hash = hashlib.sha256(f"{version} {len(state['releases'])}".encode()).hexdigest()
     release = {
         "number": len(state["releases"]) + 1,

@@ -121,7 +121,7 @@ class WebSocketConnection(asyncio.Protocol):
         return True
 
     def _parse_request(self, head: str) -> Request:
-        """Parse the upgrade request, and set `slug` from the dedicated port or else the first path segment."""
+        """Parse the upgrade request, and set `self.slug` to the simulator that it addresses."""
         request_line, *header_lines = head.split("\r\n")
         _method, target, *_ = request_line.split(" ")
         headers = {}
@@ -132,7 +132,7 @@ class WebSocketConnection(asyncio.Protocol):
         path, _, query = target.partition("?")
         _host, port, *_ = self._transport.get_extra_info("sockname")
         self.slug = self.app.ports.get(port, "")
-        if not self.slug:
+        if not self.slug:  # not a simulator's own port, so the path starts with its slug, as in /slack/…
             self.slug, _, remainder = path.lstrip("/").partition("/")
             path = f"/{remainder}"
         return Request("GET", path, parse_qs(query), headers, b"")

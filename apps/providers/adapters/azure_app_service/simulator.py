@@ -237,14 +237,15 @@ def _get_release(app: HostedApp, *, is_slot: bool) -> Record:
     if not is_slot:
         return app.get_release(app.serving_rollout["release"])
 
-    # Each swap is stored as a rollout, newest first. The staging slot's content is derived from them.
-    successful_swaps = [rollout for rollout in app.rollouts if app.get_status(rollout) is RolloutStatus.SUCCEEDED]
-    latest_swap = app.rollouts[0]
-    staged = app.state["staged"]  # the last direct deployment to the slot, with the number of swaps at that time
-    if staged["after_rollout"] == len(app.rollouts):  # there has been no swap since
-        number = staged["release"]
-    elif successful_swaps[0] is latest_swap:  # the slot now has what the swap before it put in production
-        number = successful_swaps[1]["release"]
+    swaps = app.rollouts  # newest first; a swap's "release" is the one that it moves into production
+    latest_swap, *earlier_swaps = swaps
+    slot_deployment = app.state["staged"]  # the last direct deployment to the slot
+    swap_count_at_deployment = slot_deployment["after_rollout"]
+    if len(swaps) == swap_count_at_deployment:  # nothing has been swapped since
+        number = slot_deployment["release"]
+    elif app.get_status(latest_swap) is RolloutStatus.SUCCEEDED:  # the slot holds the previous production release
+        earlier_successes = [swap for swap in earlier_swaps if app.get_status(swap) is RolloutStatus.SUCCEEDED]
+        number = earlier_successes[0]["release"]
     else:  # the swap is in progress or has failed, so its release is still in the slot
         number = latest_swap["release"]
     release = app.get_release(number)

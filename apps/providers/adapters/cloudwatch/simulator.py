@@ -80,7 +80,7 @@ def _group_minutes_by_period(world: World, body: State, stat: State) -> dict[int
     metric = stat["Metric"]
     start = int(body["StartTime"]) // MINUTE * MINUTE  # rounded down to a whole minute
     periods: dict[int, list[MinuteStats]] = defaultdict(list)
-    for organisation in ORGANISATIONS:
+    for organisation in ORGANISATIONS:  # each simulated organisation has one function, named after its slug
         dimensions = [{"Name": "FunctionName", "Value": organisation.slug}]
         if metric["Namespace"] != "AWS/Lambda" or metric.get("Dimensions") != dimensions:
             continue

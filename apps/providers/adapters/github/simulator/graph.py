@@ -53,6 +53,7 @@ def _run_mutation(
 
 
 def _resolve_repository(world: World, request: Request, repository_args: Arguments) -> dict[str, object]:
+    """Resolve the GraphQL `repository(owner, name)` field. Its `pullRequest` field is a nested resolver."""
     try:
         repository = require_repository(
             world, request, str(repository_args.get("owner")), str(repository_args.get("name"))
@@ -104,7 +105,8 @@ def _serialize_queue_fields(world: World, repository: Repository, pull: dict[str
     if state == "removed":
         # The "queue_fails" setting holds the reason for the removal.
         event = {"__typename": "RemovedFromMergeQueueEvent", "reason": world.settings("github")["queue_fails"]}
-    nodes = [event] if "queued" in pull else []
+    was_ever_queued = "queued" in pull
+    nodes = [event] if was_ever_queued else []
     entry = {"position": 1, "state": "AWAITING_CHECKS"} if state == "enqueued" else None
     return {"mergeQueueEntry": entry, "timelineItems": {"nodes": nodes}}
 
@@ -160,8 +162,16 @@ def _find_pull_by_node_id(world: World, node_id: str) -> tuple[Repository, dict[
 def _serialize_pull(repository: Repository, pull: dict[str, Any], request: Request) -> dict[str, object]:
     rest_payload = pulls.serialize_pull(repository, pull, request.base_url, detailed=True)
     state = "MERGED" if rest_payload["merged"] else rest_payload["state"].upper()
-    ref_fields = {"headRefName": pull["head"], "baseRefName": pull["base"], "mergeable": "MERGEABLE"}
-    fields = {"id": rest_payload["node_id"], "number": pull["number"], "title": pull["title"], "body": pull["body"]}
     author_name = repository["commits"][pull["head_sha"]]["author"]["name"]
-    author = {"__typename": "User", "login": author_name.lower().replace(" ", "-"), "name": author_name}
-    return {**fields, "url": rest_payload["html_url"], "state": state, "author": author, **ref_fields}
+    return {
+        "id": rest_payload["node_id"],
+        "number": pull["number"],
+        "title": pull["title"],
+        "body": pull["body"],
+        "url": rest_payload["html_url"],
+        "state": state,
+        "author": {"__typename": "User", "login": author_name.lower().replace(" ", "-"), "name": author_name},
+        "headRefName": pull["head"],
+        "baseRefName": pull["base"],
+        "mergeable": "MERGEABLE",
+    }

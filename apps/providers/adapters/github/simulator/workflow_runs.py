@@ -88,7 +88,7 @@ def apply_completed_runs(world: World, repository: Repository) -> None:
         inputs = run.get("inputs", {})
         if inputs.get("task") == "rollback" and has_succeeded:
             revert_migration(world, repository, str(inputs.get("migration")))
-        if not workflow["deploys"]:
+        if not workflow["deploys"]:  # not a deployment workflow
             continue
         new_deployment = add_deployment(world, repository, run["head_sha"], timestamp=run["ends"])
         state = "success" if has_succeeded else "failure"

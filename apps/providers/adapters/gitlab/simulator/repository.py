@@ -140,11 +140,7 @@ def create_commit(world: World, request: Request, id_: str) -> Response:
         raise GitLabApiError(
             400, f"A branch called '{payload['branch']}' already exists. Switch to that branch to make changes"
         )
-    protection = project["protected"].get(str(payload["branch"]))
-    if protection:
-        is_forbidden_force_push = payload.get("force") and not protection["force"]  # whether force pushes are allowed
-        if world.settings("gitlab")["role"] != "maintainer" or is_forbidden_force_push:
-            raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+    _require_push_access(world, project, str(payload["branch"]), is_force_push=bool(payload.get("force")))
 
     parent = _require_commit(project, str(start_ref or payload["branch"]))
     files = git.get_changes(project, parent)  # every file path in the parent's tree
@@ -160,6 +156,16 @@ def create_commit(world: World, request: Request, id_: str) -> Response:
     )
     pipelines.on_push(world, project, str(payload["branch"]))
     return json_response(201, serializers.serialize_commit(project, sha))
+
+
+def _require_push_access(world: World, project: Project, branch: str, *, is_force_push: bool) -> None:
+    """Raise a 403 if the branch is protected against this push. Only a Maintainer may push to a protected branch."""
+    protection = project["protected"].get(branch)
+    if not protection:
+        return
+    is_forbidden_force_push = is_force_push and not protection["force"]  # "force" allows force pushes
+    if world.settings("gitlab")["role"] != "maintainer" or is_forbidden_force_push:
+        raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
 
 
 @ROUTES.add("GET", f"{PROJECT_PATH}/repository/commits/{{sha}}")
@@ -217,13 +223,13 @@ def compare(world: World, request: Request, id_: str) -> Response:
     )
     diffs = serializers.serialize_diffs(project, diff_base, to_sha)
     max_files = world.settings("gitlab").get("max_diff_files", 1000)
-    flags = {
+    summary = {
         "compare_timeout": len(diffs) > max_files,  # GitLab's flag for a truncated diff
         "compare_same_ref": from_sha == to_sha,
         "commit": commits[-1] if commits else None,
         "web_url": f"{project['web_url']}/-/compare/{from_sha}...{to_sha}",
     }
-    return json_response(200, {**flags, "commits": commits, "diffs": diffs[:max_files]})
+    return json_response(200, {**summary, "commits": commits, "diffs": diffs[:max_files]})
 
 
 @ROUTES.add("GET", f"{PROJECT_PATH}/repository/tree")
@@ -283,7 +289,7 @@ def _apply_file_action(files: set[str], action: dict[str, Any]) -> set[str]:
     if kind in ("update", "delete", "chmod") and path not in existing_files:
         raise GitLabApiError(400, "A file with this name doesn't exist")
     if kind == "create" and path.endswith(LFS_SUFFIX):
-        # GitLab would wrap the content in a new LFS object. Simulated files are only names, so mark that in the name.
+        # GitLab stores the upload as a new LFS object. Simulated files have no content, so the name records that.
         return files | {f"{path} (new LFS object)"}
     if kind == "delete":
         return files - {path}

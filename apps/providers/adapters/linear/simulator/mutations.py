@@ -94,7 +94,7 @@ def delete_comment(world: World, request: Request, workspace: Workspace, args: A
 
 
 def create_attachment(world: World, request: Request, workspace: Workspace, args: Arguments) -> dict[str, object]:
-    """Link an issue to a URL, or update the existing link."""
+    """Link an issue to a URL. An existing link is updated, or rejected if the `upserts_links` setting is off."""
     fields = args["input"]
     issue = serializers.require_issue(world, workspace, str(fields.get("issueId")))
     if not str(fields.get("url") or "").startswith(("https://", "http://")):
