@@ -83,8 +83,8 @@ class Storage:
     def list_journal(self, *, slug: str = "", after: int = 0, limit: int = 1000) -> list[dict[str, object]]:
         """Return the journal entries after an id, oldest first, optionally for one provider."""
         rows = self._db.execute(
-            "select * from journal where id > ? and (? = '' or slug = ?) order by id limit ?",
-            (after, slug, slug, limit),
+            "select * from journal where id > :after and (:slug = '' or slug = :slug) order by id limit :limit",
+            {"after": after, "slug": slug, "limit": limit},
         ).fetchall()
         return [_parse_journal_row(row) for row in rows]
 

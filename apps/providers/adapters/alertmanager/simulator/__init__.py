@@ -61,7 +61,7 @@ def build_notification(world: World, params: dict[str, Any]) -> dict[str, object
     labels = {"alertname": site_alert["labels"]["alertname"]}
     body = {
         "version": "4",
-        "groupKey": f'{{}}:{{alertname="{labels["alertname"]}"}}',
+        "groupKey": f'{{}}:{{alertname="{labels["alertname"]}"}}',  # {}:{alertname="NAME"}
         "truncatedAlerts": 0,
         "status": site_alert["status"],
         "receiver": "rollback-portal",

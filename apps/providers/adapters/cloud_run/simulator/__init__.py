@@ -101,16 +101,21 @@ def update_traffic(world: World, request: Request) -> Response:
         raise _reject(400, f"traffic: Percentages add up to {shares.total()}, not 100.")
 
     if _is_mutating(request):
-        follows_latest = any(target["type"] == LATEST and target.get("percent") for target in targets)
-        app.state["held"] = not follows_latest  # pinned: new revisions get no traffic
-        # Store the tags separately and without percentages, which the rollout below records.
-        app.state["tags"] = [dict(target) for target in targets if target.get("tag")]
-        for tagged_target in app.state["tags"]:
-            tagged_target.pop("percent", None)
-        app.start_rollout({number: percent for number, percent in shares.items() if percent > 0})
+        _apply_traffic(app, targets, shares)
         request.record_effect("traffic_updated", traffic=targets)
     metadata = {"@type": "type.googleapis.com/google.cloud.run.v2.Service", **resources.render_service(app)}
     return json_response(200, {"name": f"{LOCATION}/operations/{len(app.rollouts)}", "metadata": metadata})
+
+
+def _apply_traffic(app: HostedApp, targets: list[dict[str, Any]], percent_by_release: dict[int, int]) -> None:
+    """Store the targets' tags, pin the service unless traffic follows the latest revision, and start the rollout."""
+    follows_latest = any(target["type"] == LATEST and target.get("percent") for target in targets)
+    app.state["held"] = not follows_latest  # pinned: new revisions get no traffic
+    # Store the tags without percentages, which the rollout records.
+    app.state["tags"] = [dict(target) for target in targets if target.get("tag")]
+    for tagged_target in app.state["tags"]:
+        tagged_target.pop("percent", None)
+    app.start_rollout({number: percent for number, percent in percent_by_release.items() if percent > 0})
 
 
 def _parse_target(target: dict[str, Any]) -> dict[str, Any]:

@@ -43,7 +43,7 @@ def get_app(world: World, product: str, name: str = APP_NAME) -> HostedApp:
 def get_release(app: HostedApp, reference: str) -> Record:
     """Return the release with this ID, unless it was deleted."""
     for release in app.releases:
-        exists = release["available"] or release["number"] in app.serving
+        exists = release["available"] or release["number"] in app.serving  # a release with traffic is never gone
         if exists and get_reference(app, release) == reference:
             return release
     raise HttpError(error_response(ErrorDetails(404, "The release does not exist.")))

@@ -184,8 +184,8 @@ def _serialize_import(import_job: dict[str, Any]) -> dict[str, object]:
 
 def _get_table_data(deployment: Deployment, args: dict[str, Any]) -> dict[str, object]:
     """Return a page of a table's documents, newest first by default."""
-    rows = deployment["tables"].get(args.get("table", ""), [])
-    rows = rows if args.get("order") == "asc" else rows[::-1]
+    oldest_first = deployment["tables"].get(args.get("table", ""), [])
+    rows = oldest_first if args.get("order") == "asc" else oldest_first[::-1]
     pagination = args.get("paginationOpts") or {}
     start = int(pagination.get("cursor") or 0)
     end = start + int(pagination.get("numItems", 100))

@@ -46,7 +46,7 @@ def get_variable(world: World, request: Request, project: str, name: str) -> Res
 
 @ROUTES.add("GET", "/env/pull/{name}", "/env/pull/{name}/{target}", "/env/pull/{name}/{target}/{branch:path}")
 def pull_env(world: World, request: Request, name: str, target: str = "development", branch: str = "") -> Response:
-    """Return the values of a project environment or a deployment, plus Vercel's system variables."""
+    """Return the variables of the project or deployment whose ID is `name`, plus Vercel's system variables."""
     settings = world.settings("vercel")
     is_deployment_id = name.startswith("dpl_")
     if is_deployment_id:
@@ -56,7 +56,7 @@ def pull_env(world: World, request: Request, name: str, target: str = "developme
         deployment = require_deployment(world, request, name)
         project_state = require_project(world, request, deployment["project"])
         env = dict(deployment["env"])
-        target = "production" if deployment["target"] else "preview"
+        target = "production" if deployment["target"] else "preview"  # a preview deployment has no target
         deleted_sensitive_keys = deployment.get("untold", [])
     else:
         project_state = require_project(world, request, name)
