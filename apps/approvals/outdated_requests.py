@@ -110,7 +110,7 @@ def _lock_requests_nowait(request_ids: set[UUID]) -> None:
 
 def _is_outdated(approval_request: ApprovalRequest) -> bool:
     """Return whether the current rules give a different policy decision than the one stored on the request."""
-    decision_inputs = approval_request.rule["decided_by"]
+    decision_inputs = approval_request.rule["decided_by"]  # `rule` is the stored decision, as serialised by as_plan()
     stored_subject_policy = decision_inputs["own"]  # the policy that the subject declares, such as a playbook's
     subject_policy = SubjectPolicy.from_json(stored_subject_policy) if stored_subject_policy else None
     situation = Situation.from_json(decision_inputs["situation"])

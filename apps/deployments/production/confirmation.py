@@ -45,11 +45,10 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
     # Process the rows whose reference the provider lists first, so that no other row is matched to that entry.
     pending.sort(key=lambda deployment: deployment.reference not in report.deployments)
     candidates = _build_candidates(environment, report, deployments)
-    # A deployment is either registered by a user or pipeline, or discovered by polling the provider.
-    registered = [deployment for deployment in deployments if not deployment.discovered]
-    last_registered = max(registered, key=lambda row: row.registered_at or row.created_at, default=None)
+    last_registered = _find_last_registered(deployments)
 
     for deployment in pending:
+        # Closeness in time is weak evidence, so it is accepted only for the latest registration.
         is_no_longer_live = deployment.served_at is not None and deployment.pk != environment.live_id
         may_match_by_time = deployment == last_registered and not is_no_longer_live
         match = _match_pending(deployment, candidates, may_match_by_time=may_match_by_time)
@@ -69,6 +68,12 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
 
     _discover_missed(environment, report, candidates, deployments)
     _store_provider_urls(candidates)
+
+
+def _find_last_registered(deployments: Sequence[Deployment]) -> Deployment | None:
+    """Return the deployment most recently registered by a user or pipeline, as opposed to discovered by polling."""
+    registered = [deployment for deployment in deployments if not deployment.discovered]
+    return max(registered, key=lambda deployment: deployment.registered_at or deployment.created_at, default=None)
 
 
 def list_candidates(environment: Environment, report: HostReport | None, reference: str = "") -> list[Candidate]:
@@ -141,17 +146,8 @@ def _build_candidate(hosted: HostedDeployment, confirmed: Sequence[Deployment], 
         revision_rows = [row for row in confirmed if row.immutable_id == hosted.immutable_id]
     else:
         revision_rows = [row for row in confirmed if row.reference in hosted.references]
-    matches = revision_rows
-    if hosted.immutable_id and hosted.image_digest:
-        # One revision can have run several images, because a tag such as "latest" can move to another image.
-        with_same_digest = [row for row in revision_rows if row.image_digest == hosted.image_digest]
-        without_digest = [row for row in revision_rows if not row.image_digest]
-        matches = with_same_digest or without_digest
-
-    # Providers set `immutable_id` if their references are reusable revision numbers, which do not identify a version.
-    has_only_revision_number = bool(hosted.immutable_id) and not hosted.version
-    version = "" if has_only_revision_number else infer_version(hosted.reference, hosted)
-    identity = Identity(hosted.reference, version, hosted.commit, hosted.image_digest)
+    matches = _filter_by_image(revision_rows, hosted)
+    identity = _build_hosted_identity(hosted)
     if not matches:
         has_moved_tag = bool(revision_rows)  # we know this revision, but only with other images
         deployed_at = _estimate_time(hosted, report, has_moved_tag=has_moved_tag)
@@ -162,6 +158,26 @@ def _build_candidate(hosted: HostedDeployment, confirmed: Sequence[Deployment], 
     if not deployment.discovered:  # a user or pipeline registered it, and their values override the provider's
         identity = replace(identity, version=deployment.version, commit=deployment.commit)
     return Candidate(identity, (*hosted.aliases, *deployment.aliases), deployment.deployed_at, hosted, deployment)
+
+
+def _filter_by_image(rows: list[Deployment], hosted: HostedDeployment) -> list[Deployment]:
+    """Narrow one revision's rows to those with the image that the provider reports, or else an unknown image.
+
+    A revision can have run several images, because a tag such as "latest" can move.
+    """
+    is_revision_with_digest = hosted.immutable_id and hosted.image_digest
+    if not is_revision_with_digest:
+        return rows
+    with_same_digest = [row for row in rows if row.image_digest == hosted.image_digest]
+    without_digest = [row for row in rows if not row.image_digest]
+    return with_same_digest or without_digest
+
+
+def _build_hosted_identity(hosted: HostedDeployment) -> Identity:
+    # Providers set `immutable_id` if their references are reusable revision numbers, which do not identify a version.
+    has_only_revision_number = bool(hosted.immutable_id) and not hosted.version
+    version = "" if has_only_revision_number else infer_version(hosted.reference, hosted)
+    return Identity(hosted.reference, version, hosted.commit, hosted.image_digest)
 
 
 def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: bool) -> datetime | None:
@@ -190,17 +206,21 @@ def _match_pending(
         return None
     if deployment.reference in match.hosted.references:
         return match
+    return match if _may_match_other_reference(deployment, match, match.hosted) else None
 
-    # The references differ. A pipeline may register its own reference, but a discovered row got it from the provider.
+
+def _may_match_other_reference(deployment: Deployment, match: Candidate, hosted: HostedDeployment) -> bool:
+    """Return whether our deployment can be the provider's entry `hosted`, although their references differ."""
+    # A pipeline may register a reference of its own, but a row discovered by polling got it from the provider.
     if deployment.discovered:
-        return None
+        return False
     # Reject a row from before the provider restarted its numbering, allowing for pipelines that register a bit early.
-    history_started_at = match.hosted.history_started_at
+    history_started_at = hosted.history_started_at
     if history_started_at and history_started_at - deployment.created_at > MAX_REGISTRATION_LEAD:
-        return None
+        return False
     # If the row has been live, an entry from a very different time is a separate deployment of the same code.
     is_other_deployment = deployment.served_at and match.get_gap(deployment.deployed_at) > MAX_REGISTRATION_LEAD
-    return None if is_other_deployment else match
+    return not is_other_deployment
 
 
 def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeployment, report: HostReport) -> None:
@@ -214,7 +234,7 @@ def _adopt(environment: Environment, deployment: Deployment, hosted: HostedDeplo
 
     if needs_new_reference:
         was_reference_free = _adopt_reference(environment, deployment, hosted, report)
-        if not was_reference_free:
+        if not was_reference_free:  # another row has it, so this one stays unconfirmed
             return
     elif was_unlisted:
         deployment.deployed_at = hosted.created_at or report.fetched_at
@@ -282,16 +302,20 @@ def _keep_unmatched(environment: Environment, deployment: Deployment, report: Ho
         deployment.replace_reference(deployment_identity.build_unique_reference(deployment.reference, deployment.pk))
         deployment.save(update_fields=["reference", "aliases"])
 
-    # A deployment that was seen live may just have been deleted at the provider. That does not apply if we only assumed
-    # it to be live because it was registered, and the provider reports something else as live.
-    is_assumed_live = environment.live_id == deployment.pk and environment.live_source == SOURCE_REGISTRATION
-    is_wrongly_assumed_live = is_assumed_live and bool(_get_live_references(report))
-    was_seen_live = deployment.served_at is not None and not is_wrongly_assumed_live
-    if was_seen_live:
+    if _was_seen_live(environment, deployment, report):  # it existed, so the provider may just have deleted it
         return
     if deployment.confirmed is None and report.is_complete_since(deployment.deployed_at):
         deployment.confirmed = False
         deployment.save(update_fields=["confirmed"])
+
+
+def _was_seen_live(environment: Environment, deployment: Deployment, report: HostReport) -> bool:
+    """Return whether a deployment that is missing from the provider's report has ever been live."""
+    # Registering a deployment can mark it as live. That was wrong if the provider reports another one as live.
+    is_assumed_live = environment.live_id == deployment.pk and environment.live_source == SOURCE_REGISTRATION
+    if is_assumed_live and _get_live_references(report):
+        return False
+    return deployment.served_at is not None
 
 
 def _discover_missed(
@@ -313,21 +337,23 @@ def _discover_missed(
         is_stored = candidate.deployment is not None or hosted.immutable_id in stored_ids
         if is_stored or not hosted.ready:
             continue
-
-        was_deployed = hosted.served_production
-        if was_deployed is None:
-            # The provider does not track this. An entry newer than the live one may be a build that was never deployed,
-            # unless it has an immutable ID, which marks a revision of the running workload.
-            was_deployed = is_older_than_live or bool(hosted.immutable_id)
-        if not was_deployed:
+        if not _was_deployed(hosted, is_older_than_live=is_older_than_live):
             continue
         if hosted.created_at is None or hosted.created_at <= environment.created_at:
             continue
 
         deployment = get_or_create_listed(environment, hosted, report)
-        if hosted.served_production and is_older_than_live:
+        if hosted.served_production and is_older_than_live:  # the provider confirms that it was once live
             deployment.served_at = deployment.served_at or hosted.created_at
             deployment.save(update_fields=["served_at"])
+
+
+def _was_deployed(hosted: HostedDeployment, *, is_older_than_live: bool) -> bool:
+    """Return whether a provider's entry was deployed, and not merely built. Infer it if the provider does not say."""
+    if hosted.served_production is not None:
+        return hosted.served_production
+    is_workload_revision = bool(hosted.immutable_id)  # a revision exists only once it has been deployed
+    return is_older_than_live or is_workload_revision
 
 
 def _store_provider_urls(candidates: Sequence[Candidate]) -> None:

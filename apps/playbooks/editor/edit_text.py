@@ -184,20 +184,10 @@ def to_yaml_value(value: object) -> object:
 
 def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     """Return `new` as a YAML sequence that keeps the comments and style of the corresponding entries in `old`."""
-    # For each new value, find the index of an equal old entry, or None. Each old entry is used only once.
-    unmatched = list(range(len(old)))
-    old_indexes: list[int | None] = []
-    for value in new:
-        match_index = next((index for index in unmatched if old[index] == value), None)
-        old_indexes.append(match_index)
-        if match_index is not None:
-            unmatched.remove(match_index)
-
+    old_index_by_new = _match_list_entries(old, new)
     merged = CommentedSeq()
-    for new_index, (value, old_index) in enumerate(zip(new, old_indexes, strict=True)):
-        if old_index is None and new_index in unmatched:  # assume that the old entry at this position was edited
-            unmatched.remove(new_index)
-            old_index = new_index
+    for new_index, value in enumerate(new):
+        old_index = old_index_by_new.get(new_index)
         if old_index is None:
             merged.append(to_yaml_value(value))
             continue
@@ -208,6 +198,23 @@ def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     if old.fa.flow_style():
         merged.fa.set_flow_style()
     return merged
+
+
+def _match_list_entries(old: CommentedSeq, new: list[object]) -> dict[int, int]:
+    """Map indexes in `new` to those of the corresponding entries in `old`. Each old entry is used at most once."""
+    unused_indexes = list(range(len(old)))
+    old_index_by_new = {}
+    for new_index, value in enumerate(new):
+        equal_index = next((index for index in unused_indexes if old[index] == value), None)
+        if equal_index is not None:
+            old_index_by_new[new_index] = equal_index
+            unused_indexes.remove(equal_index)
+
+    # If both lists have an unmatched entry at the same position, assume that it was edited in place.
+    for index in unused_indexes:
+        if index < len(new) and index not in old_index_by_new:
+            old_index_by_new[index] = index
+    return old_index_by_new
 
 
 def update_step(content: str, position: int, fields: dict[str, object]) -> str:

@@ -60,21 +60,29 @@ def pull(portal: PortalClient, args: Namespace) -> Report:
 
     plans = []
     for slug in sorted(set(slugs)):
-        remote = remotes[slug]
         file_name = Path(f"{slug}.yaml").name  # without any directory part, so that it stays inside the target
         default_path = target if is_single_file else target / file_name
-        matches = [file for file in local_files if _holds_playbook(file, slug, default_path)]
-        if len(matches) > 1:
-            outcome = Outcome("conflict", f"{matches[1].path} has the same slug. Delete one of the files.")
-        elif matches:
-            outcome = _plan_update(portal, remote, matches[0], checkout, force=args.force)
+        existing_files = [file for file in local_files if _holds_playbook(file, slug, default_path)]
+        if existing_files:
+            plans.append(_plan_existing_file(portal, remotes[slug], existing_files, checkout, force=args.force))
         else:
-            outcome = _plan_creation(remote, default_path, checkout, is_requested=is_explicit)
-        path = matches[0].path if matches else default_path
-        plans.append(FilePlan(path, remote, outcome))
+            outcome = _plan_creation(remotes[slug], default_path, checkout, is_requested=is_explicit)
+            plans.append(FilePlan(default_path, remotes[slug], outcome))
 
     has_written = _write_files(plans)
     return _build_report(plans, has_written=has_written)
+
+
+def _plan_existing_file(
+    portal: PortalClient, remote: RemoteFile, existing_files: Sequence[LocalFile], checkout: Checkout, *, force: bool
+) -> FilePlan:
+    """Plan the update of a playbook's local file, or report a conflict if several files hold that playbook."""
+    file, *duplicates = existing_files
+    if duplicates:
+        outcome = Outcome("conflict", f"{duplicates[0].path} has the same slug. Delete one of the files.")
+    else:
+        outcome = _plan_update(portal, remote, file, checkout, force=force)
+    return FilePlan(file.path, remote, outcome)
 
 
 def _holds_playbook(file: LocalFile, slug: str, default_path: Path) -> bool:
@@ -240,21 +248,26 @@ def _find_base(
     if last_push and pulled.text_hash == last_push["text_hash"]:
         return pushed_text
 
-    # Use a differing push only in a Git checkout, where CI can push a commit without updating the record of the pull.
     is_git_checkout = bool(checkout.commit)
-    git_pushed_text = pushed_text if is_git_checkout else None
-    if git_pushed_text is not None and _was_pushed_since(pulled, last_push):
-        return git_pushed_text
+    if not is_git_checkout:
+        return _fetch_pulled_text(portal, remote, pulled)
 
-    # Otherwise the base is the revision that was pulled, provided that the portal still has that text.
+    # In a Git checkout, CI can push a commit without updating the record of the pull.
+    if pushed_text is not None and _was_pushed_since(pulled, last_push):
+        return pushed_text
+    pulled_text = _fetch_pulled_text(portal, remote, pulled)
+    return pushed_text if pulled_text is None else pulled_text
+
+
+def _fetch_pulled_text(portal: PortalClient, remote: RemoteFile, pulled: state.FileState) -> str | None:
+    """Return the text of the last pulled revision, or None if it has since been edited or discarded in the portal."""
     try:
-        pulled_text: str = portal.get(f"/playbooks/{remote['slug']}/revisions/{pulled.revision}")["content"]
+        text: str = portal.get(f"/playbooks/{remote['slug']}/revisions/{pulled.revision}")["content"]
     except RejectedError as rejection:
-        if rejection.code == "not_found":  # the pulled draft was discarded
-            return git_pushed_text
+        if rejection.code == "not_found":
+            return None
         raise
-    is_unchanged_since_pull = hash_text(pulled_text) == pulled.text_hash
-    return pulled_text if is_unchanged_since_pull else git_pushed_text
+    return text if hash_text(text) == pulled.text_hash else None
 
 
 def _build_report(plans: Sequence[FilePlan], *, has_written: bool) -> Report:

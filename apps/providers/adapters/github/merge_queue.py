@@ -80,6 +80,12 @@ def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> 
         return outcomes.classify_failure(access, response, operation)
 
     merge_result = _poll_merge_result(access, path, response)
+    return _classify_merge_result(merge_result, response, pull, operation)
+
+
+def _classify_merge_result(merge_result: object, response: Response, pull: object, operation: str) -> Outcome:
+    """Return the outcome of an asynchronous merge request. A pull request that is still queued counts as success."""
+    number = dig(pull, "number")
     status = dig(merge_result, "status")
     reason = sanitise_text(dig(merge_result, "details", "message"))
     html_url = str(dig(pull, "html_url") or "")

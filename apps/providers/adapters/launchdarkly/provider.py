@@ -165,8 +165,8 @@ class LaunchDarkly(Provider):
             return targeting.observe(access, call)
 
         environment = access.settings.get("environment_key", "")
-        states = {}
-        readings = {}
+        states = {}  # whether each flag is on; compared between observations to detect outside changes
+        readings = {}  # a description of each flag, for display
         for flag in _get_flag_keys(call):
             flag_data = fetch_flag(access, flag)
             states[flag] = dig(flag_data, "environments", environment, "on")
