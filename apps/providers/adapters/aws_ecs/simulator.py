@@ -182,7 +182,8 @@ def _describe_services(app: EcsApp, body: Record) -> Record:
 
 
 def _list_service_deployments(app: EcsApp, body: Record) -> Record:
-    rollouts = [rollout for rollout in app.rollouts if rollout["started"] > app.now - app.state["history_seconds"]]
+    retention_cutoff = app.now - app.state["history_seconds"]
+    rollouts = [rollout for rollout in app.rollouts if rollout["started"] > retention_cutoff]
     start = int(body.get("nextToken", 0))
     end = start + body.get("maxResults", 20)
     page: Record = {"serviceDeployments": [app.render_service_deployment(rollout) for rollout in rollouts[start:end]]}
@@ -194,13 +195,13 @@ def _list_service_deployments(app: EcsApp, body: Record) -> Record:
 def _describe_service_deployments(app: EcsApp, body: Record) -> Record:
     """Describe the requested deployments. The source of each is the last successful rollout before it."""
     deployments = []
-    sources: list[Record] = []
+    last_successful: list[Record] = []  # at most one revision
     for rollout in app.state["rollouts"]:
         arn = _build_arn("service-deployment", rollout)
         if arn in body["serviceDeploymentArns"]:
-            deployments.append({"serviceDeploymentArn": arn, "sourceServiceRevisions": sources})
+            deployments.append({"serviceDeploymentArn": arn, "sourceServiceRevisions": last_successful})
         if app.get_status(rollout) is RolloutStatus.SUCCEEDED:
-            sources = [{"arn": _build_arn("service-revision", rollout)}]
+            last_successful = [{"arn": _build_arn("service-revision", rollout)}]
     return {"serviceDeployments": deployments, "failures": []}
 
 

@@ -122,7 +122,8 @@ def get_ruleset(world: World, request: Request, owner: str, repo: str, number: s
 def update_ruleset(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = _require_rulesets_plan(world, request, owner, repo, "admin")
     ruleset = _get_ruleset_or_404(repository, number)
-    ruleset.update(_validate_ruleset(repository, {**ruleset, **request.json_object()}, ruleset["id"]))
+    merged_fields = {**ruleset, **request.json_object()}
+    ruleset.update(_validate_ruleset(repository, merged_fields, ruleset["id"]))
     request.record_effect(
         "update_ruleset", repository=repository["full_name"], id=ruleset["id"], enforcement=ruleset["enforcement"]
     )
@@ -141,11 +142,10 @@ def serialize_ruleset(
     world: World, request: Request, repository: Repository, ruleset: dict[str, Any]
 ) -> dict[str, object]:
     url = f"{get_repo_url(request.base_url, repository)}/rulesets/{ruleset['id']}"
+    stored_names = ("id", "name", "target", "enforcement", "conditions", "rules", "bypass_actors")
+    stored_fields = {name: ruleset[name] for name in stored_names}
     return {
-        **{
-            name: ruleset[name]
-            for name in ("id", "name", "target", "enforcement", "conditions", "rules", "bypass_actors")
-        },
+        **stored_fields,
         "source_type": "Repository",
         "source": repository["full_name"],
         "node_id": f"RRS_{ruleset['id']}",
@@ -166,9 +166,11 @@ def _validate_ruleset(repository: Repository, body: dict[str, object], ruleset_i
         errors.append("Enforcement is not included in the list")
     if errors:
         raise GitHubApiError(422, "Validation Failed", errors)
-    stored_keys = ("name", "enforcement", "conditions", "rules", "bypass_actors")
-    defaults: dict[str, object] = {"conditions": {}, "rules": [], "bypass_actors": []}
-    return {"target": "branch", **defaults, **{key: body[key] for key in stored_keys if body.get(key) is not None}}
+    fields: dict[str, object] = {"target": "branch", "conditions": {}, "rules": [], "bypass_actors": []}
+    for key in ("name", "enforcement", "conditions", "rules", "bypass_actors"):
+        if body.get(key) is not None:
+            fields[key] = body[key]
+    return fields
 
 
 def _require_rulesets_plan(world: World, request: Request, owner: str, repo: str, permission: str = "") -> Repository:

@@ -61,10 +61,7 @@ def require_project(world: World, request: Request, id_: str, min_role: str = ""
     organisation_slug = state["tokens"][get_token(request)]["organisation"]
     renamed_id = state["renamed"].get(id_.lower())
     if renamed_id is not None and request.method == "GET":
-        segments = request.path.split("/")
-        project_index = segments.index("projects") + 1
-        segments[project_index] = str(renamed_id)
-        raise messages.HttpError(Response(301, b"", {"location": request.base_url + "/".join(segments)}))
+        raise messages.HttpError(_redirect_to_project(request, str(renamed_id)))
 
     project = _find_project(world, id_)
     if project is None and renamed_id is not None:
@@ -75,6 +72,14 @@ def require_project(world: World, request: Request, id_: str, min_role: str = ""
     if min_role and ROLE_LEVELS[role] < ROLE_LEVELS[min_role]:
         raise GitLabApiError(403)
     return project
+
+
+def _redirect_to_project(request: Request, project_id: str) -> Response:
+    """Redirect to the same path, with `project_id` as the segment after /projects/."""
+    segments = request.path.split("/")
+    project_index = segments.index("projects") + 1
+    segments[project_index] = project_id
+    return Response(301, b"", {"location": request.base_url + "/".join(segments)})
 
 
 def _find_project(world: World, id_or_path: str) -> Project | None:
@@ -88,9 +93,11 @@ def paginated_response(request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with the next page number in a header."""
     page_size = max(1, min(request.int_query_param("per_page", 20), 100))
     page = max(1, request.int_query_param("page", 1))
-    has_next = page * page_size < len(items)
-    headers = {"x_page": str(page), "x_per_page": str(page_size), "x_next_page": str(page + 1) if has_next else ""}
-    return json_response(200, items[(page - 1) * page_size : page * page_size], **headers)
+    start = (page - 1) * page_size
+    end = start + page_size
+    next_page = str(page + 1) if end < len(items) else ""
+    headers = {"x_page": str(page), "x_per_page": str(page_size), "x_next_page": next_page}
+    return json_response(200, items[start:end], **headers)
 
 
 def format_timestamp(epoch: float | None) -> str | None:

@@ -10,7 +10,7 @@ from apps.providers.simulation.world import State
 def _serialize_meta(deployment: Deployment) -> dict[str, object]:
     return {
         "githubCommitSha": deployment["commit"],
-        "githubCommitRef": "main" if deployment["target"] else "feature",
+        "githubCommitRef": "main" if deployment["target"] else "feature",  # a preview has no target
         "githubCommitMessage": f"{deployment['version']}: {deployment['message']}",
         "githubCommitAuthorName": deployment["author"],
         "version": deployment["version"],
