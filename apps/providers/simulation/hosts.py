@@ -70,7 +70,7 @@ class HostSimulator:
     expected_requests: Mapping[str, ExpectedRequests] = field(default_factory=dict)
 
     def build(self, **hooks: Any) -> BuiltHostSimulator:
-        """Return the simulator. `hooks` are further `Simulator` fields."""
+        """Return the simulator, with a hosted site and actions for tests to call. `hooks` are `Simulator` fields."""
         site = Routes()
         register_site_handler = site.add("GET", SITE_PATH, f"{SITE_PATH}/")
         register_site_handler(self._serve_site)
@@ -118,11 +118,14 @@ class HostSimulator:
         }
 
     def _is_mutating(self, request: Request) -> bool:
-        """Return whether the request changes state: by the simulator's own test, else its route, else its method."""
-        if self.mutates and not request.path.startswith(SITE_PATH):
+        """Return whether the request changes state."""
+        is_api_request = not request.path.startswith(SITE_PATH)
+        if self.mutates and is_api_request:  # a provider-specific test takes precedence
             return self.mutates(request)
         match = self.routes.find(request.method, request.path)
-        return match.route.mutates if match else request.method not in ("GET", "HEAD", "OPTIONS")
+        if match:
+            return match.route.mutates
+        return request.method not in ("GET", "HEAD", "OPTIONS")
 
     def _authorize(self, world: World, request: Request) -> Response | None:
         """Return an error response if the request is not authorised, or else None. The hosted site is public."""

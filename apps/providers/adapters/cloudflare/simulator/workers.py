@@ -75,9 +75,10 @@ def create_deployment(world: World, request: Request, name: str) -> Response:
         if _get_migration_tag(app, release) != _get_migration_tag(app, live):
             return error_response(ErrorDetails(400, "A Durable Object migration was applied after this version."))
         secrets = _get_secrets(app, release)
-        changed = [key for key in secrets.keys() | live_secrets.keys() if secrets.get(key) != live_secrets.get(key)]
-        if changed and not is_forced:
-            message = f"The following secrets have changed: {', '.join(sorted(changed))}"
+        secret_names = secrets.keys() | live_secrets.keys()
+        changed_names = [key for key in secret_names if secrets.get(key) != live_secrets.get(key)]
+        if changed_names and not is_forced:
+            message = f"The following secrets have changed: {', '.join(sorted(changed_names))}"
             return error_response(ErrorDetails(400, message), code=10220)
 
     rollout = app.start_rollout(shares)

@@ -204,10 +204,12 @@ def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detaile
         }
 
     merged_at = format_timestamp(pull["merged"])
+    stored_fields = {name: pull[name] for name in ("number", "state", "title", "body", "draft", "merge_commit_sha")}
+    null_fields = dict.fromkeys(("milestone", "auto_merge", "assignee", "active_lock_reason"))
     body = {
         "id": repository["id"] * 1000 + pull["number"],
         "node_id": f"PR_{repository['id']}_{pull['number']}",
-        **{name: pull[name] for name in ("number", "state", "title", "body", "draft", "merge_commit_sha")},
+        **stored_fields,
         "user": serialize_user(base_url),
         "created_at": format_timestamp(pull["created"]),
         "updated_at": merged_at or format_timestamp(pull["created"]),
@@ -215,7 +217,7 @@ def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detaile
         "merged_at": merged_at,
         "locked": False,
         "author_association": "MEMBER",
-        **dict.fromkeys(("milestone", "auto_merge", "assignee", "active_lock_reason")),
+        **null_fields,
         **{name: [] for name in ("labels", "assignees", "requested_reviewers", "requested_teams")},
         **_build_links(repo_url, url, html_url, pull, head_sha),
         "head": serialize_branch(pull["head"], head_sha),

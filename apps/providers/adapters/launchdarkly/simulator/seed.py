@@ -73,7 +73,7 @@ def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> d
             "archived": False,
             "version": 7,
             "lastModified": at_ms,
-            "offVariation": 1,
+            "offVariation": 1,  # an index into "variations"
             "fallthrough": {"variation": 0},
             "rules": [],
             "targets": [],

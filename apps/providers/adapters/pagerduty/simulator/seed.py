@@ -70,17 +70,18 @@ def _build_account(organisation: Organisation) -> dict[str, object]:
     """Build an account with one user per role, a service and an escalation policy."""
     id_prefix = organisation.id_fragment[:6]
     roles = ("rollback-portal", "incident-commander", "reliability-partner", "technical-lead", "admin")
-    users = {
-        f"P{id_prefix}U{number}": {
-            "id": f"P{id_prefix}U{number}",
+    users = {}
+    for number, role in enumerate(roles, start=1):
+        user_id = f"P{id_prefix}U{number}"
+        name = role.replace("-", " ").capitalize()
+        users[user_id] = {
+            "id": user_id,
             "type": "user",
-            "name": role.replace("-", " ").capitalize(),
-            "summary": role.replace("-", " ").capitalize(),
+            "name": name,
+            "summary": name,
             "email": f"{role}@{organisation.slug}.example",
-            "role": "admin",
+            "role": "admin",  # the user's role in PagerDuty
         }
-        for number, role in enumerate(roles, start=1)
-    }
     policy = {"id": f"P{id_prefix}E1", "type": "escalation_policy_reference", "summary": "On call"}
     service = {
         "id": f"P{id_prefix}S1",

@@ -40,8 +40,8 @@ def ingest_envelope(world: World, request: Request, project: str) -> Response:
 def _authenticate(request: Request) -> str:
     """Return the slug of the organisation whose public key is in the header or the query. Raises a 403 otherwise."""
     header = request.headers.get("x-sentry-auth", "")
-    query_key = request.query_param("sentry_key")
-    key_match = PUBLIC_KEY_RE.search(header) or PUBLIC_KEY_RE.search(f"sentry_key={query_key}")
+    query_in_header_format = f"sentry_key={request.query_param('sentry_key')}"
+    key_match = PUBLIC_KEY_RE.search(header) or PUBLIC_KEY_RE.search(query_in_header_format)
     public_key = key_match[1] if key_match else ""
     for organisation in ORGANISATIONS:
         if get_public_key(organisation.slug) == public_key:

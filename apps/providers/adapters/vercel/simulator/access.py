@@ -63,7 +63,7 @@ def get_authenticated_team(world: World, request: Request) -> Team:
 
 
 def require_project(world: World, request: Request, id_or_name: str) -> Project:
-    """Return the project by ID or name, after advancing its alias job. Raises a 404 error."""
+    """Return the project by ID or name, after applying any traffic switch that is due. Raises a 404 error."""
     team = get_authenticated_team(world, request)
     for project in world.state("vercel")["projects"].values():
         if project["accountId"] == team["id"] and id_or_name in (project["id"], project["name"]):
