@@ -116,6 +116,7 @@ def serialize_repository(
         "ssh_url": f"git@github.example:{repository['full_name']}.git",
         "clone_url": f"{html_url}.git",
         "svn_url": html_url,
+        # The remaining fields are not simulated, and have fixed values.
         **dict.fromkeys(("description", "homepage", "language", "license", "mirror_url")),
         **dict.fromkeys(false_fields, False),
         **dict.fromkeys(("has_issues", "has_projects", "has_wiki", "has_downloads"), True),

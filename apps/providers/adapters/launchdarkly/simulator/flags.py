@@ -103,7 +103,8 @@ def change_settings(
     flag_settings = flag["environments"][environment]
     has_changes = any(flag_settings.get(name) != value for name, value in updates.items())
     flag_settings.update(updates)
-    if has_changes or world.settings("launchdarkly")["version_on_no_change"]:
+    bumps_version_on_every_write = world.settings("launchdarkly")["version_on_no_change"]
+    if has_changes or bumps_version_on_every_write:
         flag_settings["version"] += 1
         flag["_version"] += 1
         flag_settings["lastModified"] = world.now_ms()

@@ -160,7 +160,7 @@ def serialize_token(account: str, role: str) -> JsonObject:
         "customRoleIds": ["role-simulated"] if role == "custom" else [],
         "creationDate": 1_700_000_000_000,
         "lastModified": 1_700_000_000_000,
-        "token": "…ated",
+        "token": "…ated",  # only the last four characters are shown
         "serviceToken": True,
         "defaultApiVersion": 20240415,
         "_links": {"self": build_link(f"/api/v2/tokens/{key}")},

@@ -54,12 +54,8 @@ def serialize_project_list_item(world: World, record: Project) -> dict[str, obje
     return {**payload, "active_time": 100}
 
 
-def serialize_branch(world: World, project: Project, record: Branch) -> dict[str, Any]:
-    """Serialize a branch. The parent LSN and timestamp are omitted until its operations have finished."""
-    now_ms = world.now_ms()
-    pending_operation_ids = record["waits_for"]
-    is_settled = have_all_finished(project, pending_operation_ids, now_ms)
-    transitional_state = record["meanwhile"]
+def _serialize_optional_branch_fields(project: Project, record: Branch, *, is_settled: bool) -> dict[str, Any]:
+    """Return the optional fields that have a value. The fork point is omitted until the branch has settled."""
     fork_point_ms = record["from"]
     restore_target_id = record.get("restores")  # set if the branch was created from a snapshot to replace another
 
@@ -76,7 +72,14 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
             optional_fields["parent_timestamp"] = format_timestamp(fork_point_ms)
     if restore_target_id:
         optional_fields["restore_status"] = "finalized" if record["finalized"] else "restored"
+    return {name: value for name, value in optional_fields.items() if value}
 
+
+def serialize_branch(world: World, project: Project, record: Branch) -> dict[str, Any]:
+    """Serialize a branch. It is in a transitional state until its operations have finished."""
+    pending_operation_ids = record["waits_for"]
+    is_settled = have_all_finished(project, pending_operation_ids, world.now_ms())
+    transitional_state = record["meanwhile"]
     payload = {
         **USAGE_COUNTERS,
         "id": record["id"],
@@ -92,7 +95,7 @@ def serialize_branch(world: World, project: Project, record: Branch) -> dict[str
         "created_at": format_timestamp(record["created"]),
         "updated_at": format_timestamp(record["changed"]),
         "init_source": "parent-data",
-        **{name: value for name, value in optional_fields.items() if value},
+        **_serialize_optional_branch_fields(project, record, is_settled=is_settled),
     }
     if reason := world.settings("neon")["restricted"]:
         payload["restricted_actions"] = [{"name": "restore", "reason": reason}]

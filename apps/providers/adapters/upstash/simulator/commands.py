@@ -37,8 +37,10 @@ def require_known_command(name: str) -> None:
 def _set(keys: Keys, arguments: list[str]) -> str | None:
     """Run SET. Return None if NX (only a new key) or XX (only an existing key) prevents the write."""
     key, value, *options = arguments
-    blocking_option = "NX" if key in keys else "XX"
-    if blocking_option in map(str.upper, options):
+    flags = map(str.upper, options)
+    if key in keys and "NX" in flags:
+        return None
+    if key not in keys and "XX" in flags:
         return None
     keys[key] = value
     return "OK"
