@@ -33,7 +33,10 @@ class AnnouncingServer(uvicorn.Server):
 
 
 def serve(port: int, *, host: str = "127.0.0.1", data_dir: Path | None = None) -> None:
-    """Serve until SIGTERM or SIGINT. With `port` 0, the OS picks a free port. Raises StartupError."""
+    """Serve the simulators until SIGTERM or SIGINT. With `port` 0, the OS picks a free port. Raises StartupError.
+
+    Each simulator is available under /<slug> on the shared `port`, and at the root of a dedicated port.
+    """
     simulator_by_slug = load_simulators()
     shared_socket = _try_listen(host, port)
     if shared_socket is None:
@@ -45,10 +48,9 @@ def serve(port: int, *, host: str = "127.0.0.1", data_dir: Path | None = None) -
 
     dedicated_ports = [_get_port(sock) for sock in dedicated_sockets]
     slug_by_port = dict(zip(dedicated_ports, simulator_by_slug, strict=True))
-    # Printed at startup: each simulator's slug, its URL on the shared port and its URL on its own port.
-    lines = [
-        f"{slug}\thttp://{host}:{_get_port(shared_socket)}/{slug}\thttp://{host}:{root_port}"
-        for root_port, slug in slug_by_port.items()
+    startup_lines = [
+        f"{slug}\thttp://{host}:{_get_port(shared_socket)}/{slug}\thttp://{host}:{dedicated_port}"
+        for dedicated_port, slug in slug_by_port.items()
     ]
     config = uvicorn.Config(
         SimulatorApp(world, slug_by_port),
@@ -61,7 +63,7 @@ def serve(port: int, *, host: str = "127.0.0.1", data_dir: Path | None = None) -
         server_header=False,
         timeout_graceful_shutdown=1,
     )
-    server = AnnouncingServer(config, lines)
+    server = AnnouncingServer(config, startup_lines)
     with contextlib.suppress(KeyboardInterrupt):
         asyncio.run(server.serve(sockets=[shared_socket, *dedicated_sockets]))
     world.storage.close()
@@ -77,7 +79,10 @@ def open_storage(data_dir: Path | None) -> Storage:
 
 
 def _bind_following_ports(host: str, port: int, count: int) -> list[socket.socket]:
-    """Bind the next free ports after `port`, so that a restart gets the same ones."""
+    """Bind the next `count` free ports after `port`, so that a restart gets the same ones.
+
+    If `port` is 0, or the port range runs out, the OS picks them.
+    """
     sockets: list[socket.socket] = []
     candidate = port
     while len(sockets) < count:

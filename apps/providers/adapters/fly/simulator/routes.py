@@ -87,9 +87,8 @@ def update_machine(world: World, request: Request, app_name: str, machine_id: st
     release = fleet.find_release(body.get("config", {}).get("image", ""))
     if release is None:
         raise _build_error(400, "failed to get manifest: manifest unknown")
-    others_down = sum(
-        fleet.get_state(other) in ("replacing", "failed") for other in fleet.machines if other is not machine
-    )
+    other_states = [fleet.get_state(other) for other in fleet.machines if other is not machine]
+    others_down = other_states.count("replacing") + other_states.count("failed")
     fleet.update(machine, body["config"], release, is_running=not body.get("skip_launch"))
     request.record_effect("machine_updated", machine=machine_id, others_down=others_down)
     return json_response(200, fleet.serialize(machine))

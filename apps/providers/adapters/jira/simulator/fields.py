@@ -104,8 +104,8 @@ def _is_valid(request: Request, field: Field, value: object) -> bool:
     if field["fieldId"] in ("description", "environment") or schema.get("custom") == f"{CUSTOM_TYPE}:textarea":
         return is_valid_rich_text(request, value)
     if value_type in ("string", "date"):
-        forbidden = " " if field["fieldId"] == "labels" else "\n"
-        return isinstance(value, str) and len(value) <= 255 and forbidden not in value
+        forbidden_character = " " if field["fieldId"] == "labels" else "\n"  # a label is one word, other text one line
+        return isinstance(value, str) and len(value) <= 255 and forbidden_character not in value
     if value_type == "team":
         return bool(value == TEAM_ID)
     if value_type == "number":
@@ -117,6 +117,6 @@ def _is_valid(request: Request, field: Field, value: object) -> bool:
     if value_type == "user":
         user_key = "accountId" if is_cloud_request(request) else "name"
         return user_key in value
-    if value_type in REFERENCE_KEYS:
+    if value_type in REFERENCE_KEYS:  # a reference to another object needs one of the keys that identify it
         return any(key in value for key in REFERENCE_KEYS[value_type])
     return True

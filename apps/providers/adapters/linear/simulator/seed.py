@@ -64,8 +64,8 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     state["tokens"][get_oauth_token(organisation)] = {"organisation": organisation.slug, "oauth": True}
 
     slug = organisation.slug
-    key = get_team_key(organisation)
-    states = {
+    team_key = get_team_key(organisation)
+    workflow_states = {
         derive_uuid(slug, name): {"id": derive_uuid(slug, name), "name": name, "type": state_type, "position": number}
         for number, (name, state_type) in enumerate(WORKFLOW_STATES)
     }
@@ -74,24 +74,28 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         "name": organisation.name,
         "slug": slug,
         "url": f"https://linear.app/{slug}",
-        "at": epoch - 400 * DAY,
-        "team": {"id": derive_uuid(slug, key), "key": key, "name": organisation.project_name},
-        "states": states,
+        "at": epoch - 400 * DAY,  # creation time
+        "team": {"id": derive_uuid(slug, team_key), "key": team_key, "name": organisation.project_name},
+        "states": workflow_states,
         "users": [_build_user(slug, "Rollback Portal", admin=True), _build_user(slug, "Technical Lead", admin=False)],
         "labels": [{"id": derive_uuid(slug, name), "name": name, "team": None} for name in LABELS],
-        "issues": {},
+        "issues": _build_sample_issues(slug, epoch),
         "comments": {},
         "attachments": {},
     }
     state["workspaces"][slug] = workspace
 
+
+def _build_sample_issues(slug: str, epoch: float) -> dict[str, dict[str, object]]:
+    """Return a workspace's initial issues by ID, created and last changed a day before `epoch`."""
+    issues: dict[str, dict[str, object]] = {}
     seed_issues = (
         ("Compensate the migration of share links", "In Progress"),
         ("Share links fail after the release", "Todo"),
     )
     for number, (title, status) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
         issue_id = derive_uuid(slug, number)
-        workspace["issues"][issue_id] = {
+        issues[issue_id] = {
             "id": issue_id,
             "number": number,
             "title": title,
@@ -104,6 +108,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
             "at": epoch - DAY,
             "changed": epoch - DAY,
         }
+    return issues
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:

@@ -78,8 +78,12 @@ def get_replies(world: World, request: Request, workspace: Workspace, fields: Fi
     """Return a thread's messages, oldest first."""
     channel = get_channel(workspace, fields)
     require_channel_scope(world, channel, "history")
-    ts = str(fields.get("ts", ""))
-    thread = [message for message in channel["messages"] if ts in (message["ts"], message.get("thread_ts"))]
+    parent_ts = str(fields.get("ts", ""))  # a message's timestamp is its ID
+    thread = [
+        message
+        for message in channel["messages"]
+        if message["ts"] == parent_ts or message.get("thread_ts") == parent_ts
+    ]
     if not thread:
         raise api_error("thread_not_found")
 

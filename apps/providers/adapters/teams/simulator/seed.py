@@ -19,7 +19,7 @@ GREETING = {
 def build_initial_state(epoch: float) -> State:
     """Create a team with one channel, a workflow and an app for every organisation."""
     return {
-        "simulation": default_settings(switched_on=True, cloud="public"),
+        "simulation": default_settings(switched_on=True, cloud="public"),  # `switched_on` enables workflows
         "channels": {
             get_channel_id(organisation): {
                 "name": organisation.channels[0],

@@ -91,6 +91,7 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
     project = _build_project(organisation, epoch)
     state["projects"][organisation.project] = project
 
+    # Every domain points to the last release that was promoted.
     live_deployment_id = None
     promoted_ms = 0
     for release in organisation.releases:
