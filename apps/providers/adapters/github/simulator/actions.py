@@ -210,7 +210,7 @@ def review_pending_deployments(world: World, request: Request, owner: str, repo:
 
 
 def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, object]:
-    """Derive the job payload from the serialized run."""
+    """Return a workflow run's only job, derived from the serialized run."""
     shared_keys = (
         "id",
         "name",
@@ -222,27 +222,23 @@ def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, object]:
         "run_attempt",
         "html_url",
     )
-    runner = {"runner_id": 1, "runner_name": "Hosted", "runner_group_id": 1, "runner_group_name": "Default"}
-    links = {
+    shared_fields = {name: run[name] for name in shared_keys}
+    return {
+        **shared_fields,
+        "runner_id": 1,
+        "runner_name": "Hosted",
+        "runner_group_id": 1,
+        "runner_group_name": "Default",
         "run_url": run["url"],
         "check_run_url": f"{base_url}/check-runs/{run['id']}",
         "url": f"{base_url}/jobs/{run['id']}",
-    }
-    timestamps = {"started_at": run["created_at"], "completed_at": run["updated_at"] if run["conclusion"] else None}
-    job_fields = {
+        "started_at": run["created_at"],
+        "completed_at": run["updated_at"] if run["conclusion"] else None,
         "run_id": run["id"],
         "node_id": f"J_{run['id']}",
         "workflow_name": run["name"],
         "steps": [],
         "labels": [],
-    }
-    shared_fields = {name: run[name] for name in shared_keys}
-    return {
-        **shared_fields,
-        **runner,
-        **links,
-        **timestamps,
-        **job_fields,
         "status": "queued" if run["status"] == "waiting" else run["status"],
     }
 
@@ -277,17 +273,14 @@ def _get_run_or_404(repository: Repository, number: str) -> dict[str, Any]:
 
 def _serialize_workflow(workflow: dict[str, Any], base_url: str) -> dict[str, object]:
     url = f"{base_url}/actions/workflows/{workflow['id']}"
-    fields = {
+    return {
         "id": workflow["id"],
         "node_id": f"W_{workflow['id']}",
         "name": workflow["name"],
         "path": workflow["path"],
-    }
-    timestamps = {"created_at": format_timestamp(0), "updated_at": format_timestamp(0)}
-    return {
-        **fields,
         "state": workflow["state"],
-        **timestamps,
+        "created_at": format_timestamp(0),
+        "updated_at": format_timestamp(0),
         "url": url,
         "html_url": url,
         "badge_url": f"{url}/badge.svg",

@@ -160,7 +160,7 @@ def _parse_selector(stream: _TokenStream, name: str) -> Selector:
             is_quoted = stream.peek().startswith(("'", '"', "`"))
             label = _parse_string(stream) if is_quoted else stream.consume(kind="name")
             if is_quoted and stream.peek() in (",", "}"):
-                name = label  # a lone quoted string is the metric
+                name = label  # a quoted string without an operator is the metric name, as in {"http.requests"}
             else:
                 operator = stream.consume("=", "!=", "=~", "!~")
                 value = _parse_string(stream)

@@ -38,7 +38,7 @@ def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[obj
     # A key's slot never changes, so deleting keys during a scan cannot cause others to be skipped.
     sorted_keys = sorted(keys, key=lambda key: (_get_slot(key), key))
     remaining_keys = [key for key in sorted_keys if _get_slot(key) >= start_slot]
-    empty_every = int(settings.get("empty_every", 0))
+    empty_every = int(settings.get("empty_every", 0))  # every Nth batch is empty; 0 for none
     is_empty_batch = empty_every > 0 and next_iteration % empty_every == 0
     if is_empty_batch:
         return [_encode_cursor(next_iteration, start_slot), []]
