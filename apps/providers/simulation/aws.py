@@ -105,7 +105,7 @@ def serve_sts(world: World, request: Request) -> Response:
     if action == "AssumeRoleWithWebIdentity":
         if form.get("RoleArn") != PORTAL_ROLE_ARN or form.get("WebIdentityToken") != WEB_IDENTITY_TOKEN:
             return _sts_error(400, "InvalidIdentityToken", "The web identity token could not be validated.")
-    elif form.get("RoleArn") != ROLE_ARN or not form.get("ExternalId"):
+    elif form.get("RoleArn") != ROLE_ARN or not form.get("ExternalId"):  # any other action is treated as AssumeRole
         return _sts_error(403, "AccessDenied", f"Not authorized to perform sts:AssumeRole on {form.get('RoleArn')}")
     return _sts_result(
         action,

@@ -42,7 +42,7 @@ def build_initial_state(epoch: float) -> State:
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
     """Return the paths of the organisation's simulated site. It needs no settings or credentials."""
-    smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
+    smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)  # other demo teams test only the root
     domain_paths = ("/", "/share/demo", "/api/health")  # stand for the portal, share and API domains
     return {
         "settings": {},

@@ -237,7 +237,7 @@ def _seed_tag(repository: dict[str, Any], release: Release, sha: str, timestamp:
     ref = f"tags/{release.version}"
     annotated_count = len(repository["tags"])  # lightweight tags are stored only as refs
     release_count = len(repository["pulls"])  # each release has one pull request
-    is_lightweight = annotated_count * 2 >= release_count
+    is_lightweight = annotated_count >= release_count / 2  # keeps half of the tags annotated
     if is_lightweight:
         repository["refs"][ref] = sha
         return

@@ -16,7 +16,7 @@ class WorkspaceIssue(NamedTuple):
 
 
 def move_issue(world: World, params: dict[str, object]) -> dict[str, object]:
-    """Change an issue's status: {identifier, status}."""
+    """Simulate moving the issue `params["identifier"]` to the status named `params["status"]`."""
     workspace, issue = _find_issue(world, str(params["identifier"]))
     (target_state,) = (state for state in workspace["states"].values() if state["name"] == params["status"])
     issue.update({"state": target_state["id"], "changed": world.now()})

@@ -71,19 +71,22 @@ def apply_restore(
         target["parent"] = backup["id"] if backup else source["id"]
         target["from"] = at_ms  # the fork point
 
+    operations = _start_restore_operations(world, project, target, now_ms)
+    target["waits_for"] = [operation["id"] for operation in operations]
+    return operations
+
+
+def _start_restore_operations(world: World, project: Project, target: Branch, now_ms: int) -> list[Operation]:
+    """Start a restore's background operations. Any compute endpoint of the branch restarts, dropping connections."""
     endpoints = project["endpoints"].values()
     endpoint_id = next((endpoint["id"] for endpoint in endpoints if endpoint["branch"] == target["id"]), "")
     operation_specs = [OperationSpec("create_timeline", target["id"])]
-    if endpoint_id:  # the branch's compute endpoint restarts, which drops its connections
-        operation_specs += [
-            OperationSpec(action, target["id"], endpoint_id)
-            for action in ("suspend_compute", "apply_config", "start_compute")
-        ]
+    if endpoint_id:
+        for action in ("suspend_compute", "apply_config", "start_compute"):
+            operation_specs.append(OperationSpec(action, target["id"], endpoint_id))
         project["endpoints"][endpoint_id]["started"] = now_ms
         project["connections_dropped"] += 1
-    operations = start_operations(world, project, *operation_specs)
-    target["waits_for"] = [operation["id"] for operation in operations]
-    return operations
+    return start_operations(world, project, *operation_specs)
 
 
 def _validate_restore_request(

@@ -40,7 +40,7 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, object]:
 
 
 def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: `user` runs `command` with `text` in `channel`."""
+    """Simulate a slash command, and return the payload. `params` has the "user", "channel", "command" and "text"."""
     workspace = _get_workspace(world, params)
     channel = _get_channel(workspace, params["channel"])
     user = workspace["users"][params["user"]]
@@ -61,7 +61,7 @@ def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, object]
 
 
 def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, object]:
-    """Control action: `user` runs the shortcut `callback_id` on the message `ts`."""
+    """Simulate a user running a message shortcut, and return the payload. `params` has "user", "callback_id", "ts"."""
     workspace = _get_workspace(world, params)
     channel, message = _get_message(workspace, params["ts"])
     payload = {

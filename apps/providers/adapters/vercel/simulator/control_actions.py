@@ -40,7 +40,7 @@ def push_release(world: World, params: dict[str, Any]) -> dict[str, object]:
     deployment["env"] = variables.get_current_values(project, "production")
     deployment["meta"].update(params.get("meta") or {})
     state["deployments"][release.deployment] = deployment
-    traffic.finish_builds(state, world.now_ms())
+    traffic.finish_builds(state, world.now_ms())  # with no build time, this completes the deployment at once
     return {"deployment": release.deployment, "substate": deployment["substate"]}
 
 
