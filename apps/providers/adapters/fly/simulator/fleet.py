@@ -15,7 +15,7 @@ def format_image(release: Record) -> str:
 
 
 def add_machine(state: State, *, is_running: bool, metadata: Record | None = None) -> None:
-    """Add a simulated machine. It has no image yet: at rollout 0, it is updated when the fleet is next loaded."""
+    """Add a machine without an image. Its rollout number 0 marks it as outdated, so `Fleet` gives it the latest one."""
     config = {
         "env": {"API_KEY": state["releases"][-1]["variables"]["API_KEY"]},
         "guest": {"cpu_kind": "shared", "cpus": 1, "memory_mb": 512},

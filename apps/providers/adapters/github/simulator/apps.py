@@ -105,23 +105,25 @@ def create_access_token(world: World, request: Request, number: str) -> Response
     world.state("github")["tokens"][token] = {"organisation": organisation.slug, "app_id": APP_ID, "ends": expires_at}
     world.save("github")
 
-    granted_level = world.settings("github")["rights"]
-    access_level = "read" if granted_level == "read" else "write"
-    permissions = {
-        "metadata": "read",
-        **dict.fromkeys(("contents", "pull_requests", "actions", "deployments"), access_level),
-    }
-    if granted_level == "admin":
-        permissions["administration"] = "write"
     return json_response(
         201,
         {
             "token": token,
             "expires_at": format_timestamp(expires_at),
-            "permissions": permissions,
+            "permissions": _build_token_permissions(world.settings("github")["rights"]),
             "repository_selection": "selected",
         },
     )
+
+
+def _build_token_permissions(granted_level: str) -> dict[str, str]:
+    """Return an installation token's permissions for the access level "read", "write" or "admin"."""
+    permissions = {"metadata": "read"}
+    for scope in ("contents", "pull_requests", "actions", "deployments"):
+        permissions[scope] = "read" if granted_level == "read" else "write"
+    if granted_level == "admin":
+        permissions["administration"] = "write"
+    return permissions
 
 
 @ROUTES.add("GET", "/installation/repositories")

@@ -78,9 +78,10 @@ def play_manual_job(world: World, params: dict[str, object]) -> dict[str, object
 def add_freeze_period(world: World, params: dict[str, object]) -> dict[str, object]:
     """Add a freeze period: {project, freeze_start, freeze_end, cron_timezone}."""
     field_names = ("freeze_start", "freeze_end", "cron_timezone")
-    _get_project(world, params)["freezes"].append(
-        {"id": pipelines.next_id(world), **{name: params[name] for name in field_names}}
-    )
+    project = _get_project(world, params)
+    freeze_id = pipelines.next_id(world)
+    fields = {name: params[name] for name in field_names}
+    project["freezes"].append({"id": freeze_id, **fields})
     return {}
 
 

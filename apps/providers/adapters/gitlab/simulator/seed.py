@@ -63,8 +63,14 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         "web_url": f"https://gitlab.example/{get_project_path(organisation)}",
         "default_branch": "main",
         "protected": {"main": {"force": True}},  # force pushes are allowed
-        **{name: {} for name in ("commits", "trees", "refs", "tags")},
-        **{name: [] for name in ("requests", "pipelines", "deployments", "freezes")},
+        "commits": {},
+        "trees": {},
+        "refs": {},
+        "tags": {},
+        "requests": [],  # merge requests
+        "pipelines": [],
+        "deployments": [],
+        "freezes": [],
     }
     state["projects"][get_project_path(organisation)] = project
     root_sha = git.write_commit(

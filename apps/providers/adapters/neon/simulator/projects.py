@@ -108,8 +108,9 @@ def update_project(world: World, request: Request, project: str) -> Response:
     """Update the project's name or history retention."""
     project_record = get_project_or_404(world, request, project)
     project_fields = request.json_object().get("project") or {}
-    if (retention_seconds := project_fields.get("history_retention_seconds")) is not None:
-        if not isinstance(retention_seconds, int) or not 0 <= retention_seconds <= 2_592_000:
+    retention_seconds = project_fields.get("history_retention_seconds")
+    if retention_seconds is not None:
+        if not isinstance(retention_seconds, int) or not 0 <= retention_seconds <= 2_592_000:  # 30 days
             raise api_error(400, "history_retention_seconds must be between 0 and 2592000")
         world.settings("neon")["history_retention_seconds"] = retention_seconds
     project_record["name"] = project_fields.get("name") or project_record["name"]

@@ -85,7 +85,7 @@ def assign_alias(world: World, request: Request, name: str) -> Response:
 
     previous_id = entry["deployment"]
     entry["deployment"] = deployment["id"]
-    entry["before"] = previous_id or deployment["id"]
+    entry["before"] = previous_id or deployment["id"]  # what the CDN serves until the move has propagated
     entry["moved_at"] = world.now_ms()
     deployment["substate"] = "PROMOTED"
     deployment["promoted_at"] = deployment["promoted_at"] or world.now_ms()
@@ -134,6 +134,7 @@ def _require_alias(world: World, request: Request, name: str) -> ProjectAlias:
 
 
 def _is_used_by_other_project(world: World, project: Project, alias: str) -> bool:
+    """Return True if another project has the alias among its production aliases or its other ones ("others")."""
     other_projects = (
         candidate for candidate in world.state("vercel")["projects"].values() if candidate["id"] != project["id"]
     )
