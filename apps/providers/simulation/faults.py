@@ -114,7 +114,7 @@ class FaultInjector:
         return fault
 
     def clear(self, mark: str = "") -> None:
-        """Remove all fault rules or, given `mark`, only those whose request filter (their own `mark`) contains it."""
+        """Remove all fault rules, or only one caller's. A rule's `mark` is a regex that identifies its caller."""
         if mark:
             self.rules = [fault for fault in self.rules if mark not in fault.mark]
         else:

@@ -35,6 +35,6 @@ def lsn_to_ms(project_created_ms: int, lsn: str) -> int:
     if not re.fullmatch(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}", lsn):
         raise api_error(400, f"invalid LSN: {lsn}")
     high, low = (int(part, 16) for part in lsn.split("/"))
-    # The simulator's LSN is the seconds since project creation, shifted left 8 bits and split into 32-bit halves.
-    seconds = (high << 24) + (low >> 8)
+    position = (high << 32) + low  # an LSN is written as two 32-bit halves
+    seconds = position // 256  # the simulated log grows by 256 bytes per second since project creation
     return project_created_ms + seconds * 1000
