@@ -104,12 +104,10 @@ def update_alias(world: World, request: Request, function: str, alias: str) -> R
 
 @ROUTES.add("GET", "/2019-09-30/functions/{function}/provisioned-concurrency")
 def get_provisioned_concurrency(world: World, request: Request, function: str) -> Response:
-    """GetProvisionedConcurrencyConfig: report the latest rollout's progress as the allocation status.
-
-    This is how the simulator represents slow or failed rollouts. With instant, successful ones, there is no config.
-    """
+    """GetProvisionedConcurrencyConfig: the allocation status shows whether the latest rollout is slow or has failed."""
     app = _get_app(world, request, function, request.query_param("Qualifier"))
     status = ALLOCATION_BY_STATUS.get(app.get_status(app.rollouts[0]), "READY")
+    # A function whose rollouts succeed instantly is simulated as having no provisioned concurrency.
     if status == "READY" and not app.settings["rollout_seconds"]:
         return aws.json_error(404, "ProvisionedConcurrencyConfigNotFoundException", "No configuration was found.")
     reason = {"StatusReason": "FUNCTION_ERROR_INIT_FAILURE"} if status == "FAILED" else {}
@@ -157,7 +155,7 @@ def _render_version(release: Record, qualifier: str = "") -> Record:
 
 
 def _render_alias(app: HostedApp) -> Record:
-    """Render the alias. It points to the latest rollout's version, and other versions that still serve are weights."""
+    """Render the alias for the latest rollout, with routing weights for other versions that still get traffic."""
     rollout = app.rollouts[0]
     weights = {str(number): percent / 100 for number, percent in app.serving.items() if number != rollout["release"]}
     alias: Record = {

@@ -107,11 +107,10 @@ def perform_import(world: World, request: Request) -> Response:
     """Confirm an import that is awaiting confirmation."""
     deployment = require_deployment(world, request)
     for import_job in deployment["imports"]:
-        if (
-            import_job["id"] == request.json_object().get("importId")
-            and import_job["state"] == "waiting_for_confirmation"
-        ):
-            import_job |= {"state": "in_progress", "due": world.now() + world.settings("convex")["import_seconds"]}
+        is_requested = import_job["id"] == request.json_object().get("importId")
+        if is_requested and import_job["state"] == "waiting_for_confirmation":
+            completes_at = world.now() + world.settings("convex")["import_seconds"]
+            import_job.update(state="in_progress", due=completes_at)
             request.record_effect("import", organisation=deployment["organisation"], mode=import_job["mode"])
             return json_response(200, None)
     raise api_error(400, "ImportNotWaiting", "The import is not waiting for confirmation.")
@@ -133,6 +132,7 @@ def unpack_snapshot(content: bytes) -> dict[str, list[object]]:
     with ZipFile(BytesIO(content)) as archive:
         for path in archive.namelist():
             table_name, _, file_name = path.partition("/")
-            if file_name == "documents.jsonl" and not table_name.startswith("_"):
+            is_system_table = table_name.startswith("_")
+            if file_name == "documents.jsonl" and not is_system_table:
                 tables[table_name] = [json.loads(line) for line in archive.read(path).decode().splitlines() if line]
     return tables

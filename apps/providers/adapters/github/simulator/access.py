@@ -38,7 +38,7 @@ def get_token(request: Request) -> str:
 def authenticate_token(world: World, request: Request) -> Response | None:
     """Reject a missing, unknown or expired token, one without SSO authorisation, or an exhausted rate limit."""
     settings = world.settings("github")
-    if request.path in ("/", "/meta"):
+    if request.path in ("/", "/meta"):  # public endpoints
         return None
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     token_info = world.state("github")["tokens"].get(token)
@@ -59,7 +59,7 @@ def add_standard_headers(world: World, request: Request, response: Response) -> 
     headers = _build_rate_limit_headers(request, response, settings["requests_left"])
     headers["x-github-api-version-selected"] = request.headers.get("x-github-api-version", "2022-11-28")
     headers["x-github-media-type"] = "github.v3; format=json"
-    if settings["signs_in_with"] == "classic":
+    if settings["signs_in_with"] == "classic":  # only classic personal access tokens have OAuth scopes
         headers["x-oauth-scopes"] = "repo, workflow" if settings["rights"] != "read" else "read:org"
     is_app_token = get_token(request).startswith("ghs_")
     if settings["expires_in_days"] is not None and not is_app_token:

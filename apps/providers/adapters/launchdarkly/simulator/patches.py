@@ -60,7 +60,7 @@ def parse_json_patch(body: object, flag: dict[str, object]) -> FlagPatch:
             raise build_api_error(400, "Only environment settings can be patched.")
         if operation["op"] != "add" and _get_at_path(flag, segments) is None:
             raise build_api_error(400, f"Path {operation['path']} not found.")
-        _, environment, setting_name = segments
+        _, environment, setting_name = segments  # /environments/<environment>/<setting>
         changes[setting_name] = operation.get("value")
 
     if not changes:

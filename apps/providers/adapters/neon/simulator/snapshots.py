@@ -145,7 +145,11 @@ def create_branch_from_snapshot(
     """Create a branch from a snapshot, marked as a pending replacement for `target`."""
     branch = fork_branch(world, project, name, target, snapshot["at"], by_time=True)
     branch.update(
-        history=snapshot["history"], parent=None, snapshot=snapshot["id"], restores=target["id"], finalized=False
+        history=snapshot["history"],  # the branch's content
+        parent=None,
+        snapshot=snapshot["id"],
+        restores=target["id"],  # the branch that it replaces when the restore is finalised
+        finalized=False,
     )
     return branch
 

@@ -18,6 +18,7 @@ def process_due_events(world: World) -> None:
 def _process_event(state: State, event: dict[str, Any]) -> None:
     """Apply an event to the open incident with its dedup key. Without one, a trigger opens a new incident."""
     organisation = state["routing"][event["routing_key"]]
+    processed_at = event["appears_at"]  # events take effect after a simulated delay
     dedup_key = event["dedup_key"]
     open_alert_key = f"{event['routing_key']}/{dedup_key}"
     incident_id = state["open_alerts"].get(open_alert_key, "")
@@ -25,9 +26,7 @@ def _process_event(state: State, event: dict[str, Any]) -> None:
 
     if incident is None or incident["status"] == "resolved":
         if event["action"] == "trigger":
-            new_incident = add_incident(
-                state, organisation, event["summary"], event["appears_at"], dedup_key, by_event=True
-            )
+            new_incident = add_incident(state, organisation, event["summary"], processed_at, dedup_key, by_event=True)
             new_incident["alert"] = event["about"]  # the sending client and its custom details
             state["open_alerts"][open_alert_key] = new_incident["id"]
         return
@@ -35,7 +34,7 @@ def _process_event(state: State, event: dict[str, Any]) -> None:
     if event["action"] == "trigger":
         incident["alert_counts"]["all"] += 1
     elif event["action"] == "acknowledge":
-        change_status(incident, "acknowledged", event["appears_at"], "the integration")
+        change_status(incident, "acknowledged", processed_at, "the integration")
     else:
-        change_status(incident, "resolved", event["appears_at"], "the integration")
+        change_status(incident, "resolved", processed_at, "the integration")
         del state["open_alerts"][open_alert_key]

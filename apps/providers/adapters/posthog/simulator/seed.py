@@ -39,7 +39,7 @@ def build_initial_state(epoch: float) -> State:
             "annotations": release_annotations,
             "flags": {
                 name: {"id": flag_id, "active": active}
-                for flag_id, (name, active) in enumerate(organisation.flags.items(), start=900)
+                for flag_id, (name, active) in enumerate(organisation.flags.items(), start=900)  # arbitrary IDs
             },
             "captured": 0,  # the number of events received
         }

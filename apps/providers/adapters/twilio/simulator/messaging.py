@@ -59,7 +59,7 @@ def list_phone_numbers(world: World, request: Request, account: str) -> Response
     matches = [
         {"phone_number": number, "capabilities": capabilities}
         for number in numbers
-        if request.query_param("PhoneNumber", number) == number
+        if request.query_param("PhoneNumber", number) == number  # without the parameter, every number matches
     ]
     return json_response(200, {"incoming_phone_numbers": matches, "page": 0, "page_size": 50})
 
@@ -119,7 +119,7 @@ def get_message_or_call(world: World, request: Request, account: str, sid: str) 
 
 def build_status_callback(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the form and signature that Twilio would send for this status and URL."""
-    delivery = world.state("twilio")["orders"][params["sid"]]
+    delivery = world.state("twilio")["orders"][params["sid"]]  # "orders" holds the queued texts and calls
     kind = "Message" if params["sid"].startswith("SM") else "Call"
     resource = delivery["shown"]  # the message or call as the API returns it
     form = {f"{kind}Sid": params["sid"], f"{kind}Status": params["status"], "To": resource["to"]}
@@ -194,7 +194,8 @@ def _validate_numbers(
         raise _api_error(400, INVALID_RECIPIENT, recipient)
     if form.get("From", account_state["number"]) not in _list_numbers(world, account_state):
         raise _api_error(400, sender_error, recipient)
-    if any(recipient.startswith(prefix) for prefix in settings["countries_off"]):
+    blocked_country_codes = settings["countries_off"]
+    if any(recipient.startswith(prefix) for prefix in blocked_country_codes):
         raise _api_error(400, region_error, recipient)
     if settings["trial"] and recipient not in settings["verified"]:
         raise _api_error(400, trial_error, recipient)
