@@ -140,10 +140,7 @@ class SimulatorApp:
         return simulator.finalize_response(self.world, request, simulator.error_response(error))
 
     def _execute_and_commit(self, simulator: Simulator, request: Request, journal_id: int | None) -> Response:
-        """Run the handler, and save its changes before returning the response.
-
-        An injected fault can simulate replication lag, by serving reads from the state before an earlier write.
-        """
+        """Run the handler, and save its changes before returning the response."""
         slug = simulator.slug
         is_write = journal_id is not None  # only writes are journalled
         requires_attempt_id = is_write and self.world.settings(slug)["require_attempt_id"]
@@ -152,19 +149,20 @@ class SimulatorApp:
                 ErrorDetails(428, "This simulator requires the X-Attempt-Id header on write requests.")
             )
 
+        # An injected fault can simulate replication lag, by serving reads from the state before an earlier write.
         stale_state = None if is_write else self.faults.get_stale_state(slug, request)
         if stale_state is not None:
             with self.world.use_stale_state(slug, stale_state):
                 return self._call_handler(simulator, request)
 
-        previous_state = None
-        if is_write and self.faults.needs_stale_state(slug):  # a fault will serve this state to later reads
-            previous_state = self.world.copy_state(slug)
+        state_before_write = None
+        if is_write and self.faults.needs_stale_state(slug):
+            state_before_write = self.world.copy_state(slug)
         response = self._call_handler(simulator, request)
-        if request.effects:
+        if request.effects:  # the changes that the handler recorded
             self.world.save(slug, journal_id=journal_id, effects=request.effects)
-            if previous_state is not None:
-                self.faults.capture_stale_state(slug, previous_state, request)
+            if state_before_write is not None:
+                self.faults.capture_stale_state(slug, state_before_write, request)
         return response
 
     def _call_handler(self, simulator: Simulator, request: Request) -> Response:
@@ -200,6 +198,7 @@ class SimulatorApp:
         return simulator.error_response(ErrorDetails(404, "Not Found"))
 
     def _is_mutating(self, simulator: Simulator, request: Request) -> bool:
+        """Return whether the request is a write: by the simulator's own rule, else its route, else its HTTP method."""
         if simulator.mutates is not None:
             return simulator.mutates(request)
         route_match = simulator.routes.find(request.method, request.path)

@@ -178,15 +178,13 @@ def _serialize_app(app: HostedApp, request: Request) -> Record:
 
 
 def _serialize_release(app: HostedApp, rollout: Record) -> Record:
-    """Serialize a rollout as a Heroku release.
-
-    In the simulator, a release is a build with its config vars, and a rollout is one deployment of it.
-    """
-    release = app.get_release(rollout["release"])
-    slug_id = _build_id(BUILD, release.get("build") or release["number"])  # "build" is set if it reuses another's slug
-    first_version = min(other["number"] for other in app.rollouts if other["release"] == release["number"])
+    """Serialize a rollout (one deployment of a build and its config vars) as a Heroku release."""
+    build = app.get_release(rollout["release"])
+    # A slug is Heroku's compiled artefact. After a change to config vars only, "build" names the one that is reused.
+    slug_id = _build_id(BUILD, build.get("build") or build["number"])
+    first_version = min(other["number"] for other in app.rollouts if other["release"] == build["number"])
     is_rollback = rollout["trigger"] == "rollback"
-    description = f"Rollback to v{first_version}" if is_rollback else f"Deploy {release['commit'][:8]}"
+    description = f"Rollback to v{first_version}" if is_rollback else f"Deploy {build['commit'][:8]}"
     return {
         "id": _get_release_id(rollout),
         "app": {"id": _build_id(APP, 1), "name": APP_NAME},

@@ -29,8 +29,8 @@ def list_releases(app: HostedApp) -> list[Record]:
 def get_startup_status(app: HostedApp, release: Record) -> RolloutStatus:
     """Return the status of the rollout that created the revision. One created without traffic is ready at once."""
     for rollout in app.rollouts:
-        created_revision = rollout["release"] == release["number"] and rollout["started"] == release["created"]
-        if created_revision:
+        has_created_revision = rollout["release"] == release["number"] and rollout["started"] == release["created"]
+        if has_created_revision:
             status = app.get_status(rollout)
             # CONDITION_STATES covers in progress and failed. A cancelled rollout still leaves a ready revision.
             return status if status in CONDITION_STATES else RolloutStatus.SUCCEEDED
@@ -95,9 +95,10 @@ def render_service(app: HostedApp) -> dict[str, object]:
 def _render_traffic(app: HostedApp, rollout: Record, latest: Record) -> list[dict[str, object]]:
     """Render a rollout's traffic split as Cloud Run traffic targets, followed by the targets that only define a tag.
 
-    A pinned service names every revision. Otherwise `latest` and the latest ready revision have the type LATEST.
+    A target either names a revision or, unless the service is pinned, follows the latest one (type LATEST).
     """
     is_pinned = app.state["held"]
+    # `latest` may still be starting, so the newest ready revision also counts as the latest.
     latest_numbers = () if is_pinned else (latest["number"], get_latest_ready(app)["number"])
     targets: list[dict[str, object]] = []
     for number, percent in rollout["shares"]:

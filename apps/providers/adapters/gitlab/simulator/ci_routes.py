@@ -130,6 +130,7 @@ def list_deployments(world: World, request: Request, id_: str) -> Response:
     status = request.query_param("status")
     by_finish_time = request.query_param("order_by") == "finished_at"
     has_finish_filter = bool(request.query_param("finished_after") or request.query_param("finished_before"))
+    # GitLab accepts this sort order and this filter only together.
     if by_finish_time != has_finish_filter:
         raise GitLabApiError(400, "400 Bad request - `finished_at` filter and `finished_at` sorting must be paired")
     if by_finish_time and status != "success":
@@ -210,7 +211,7 @@ def _sort_by_finish_time(project: Project) -> list[dict[str, Any]]:
 
 
 def _is_outdated(world: World, project: Project, pipeline: Pipeline) -> bool:
-    """Return True if production runs another commit, from a deployment that was created after the pipeline's."""
+    """Return True if production has since moved on from the pipeline's commit to a newer deployment."""
     successful = [
         deployment
         for deployment in _sort_by_finish_time(project)
@@ -218,9 +219,9 @@ def _is_outdated(world: World, project: Project, pipeline: Pipeline) -> bool:
         and serializers.serialize_deployment(world, project, deployment)["status"] == "success"
     ]
     current = successful[-1]
-    # Pipelines and deployments share one ID sequence, so a higher ID means created later. Date the current deployment
-    # by its pipeline ("run") if it has one.
-    creation_id = current["run"] or current["id"]
+    current_pipeline_id = current["run"]  # empty for a deployment created through the API
+    # Pipelines and deployments share one ID sequence, so a higher ID means created later.
+    creation_id = current_pipeline_id or current["id"]
     return bool(current["sha"] != pipeline["sha"] and creation_id > pipeline["id"])
 
 

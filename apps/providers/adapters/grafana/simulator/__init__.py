@@ -53,7 +53,8 @@ def get_health(world: World, request: Request) -> Response:
 def build_notification(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: return the headers and body of the signed notification that would be sent now."""
     body = json.dumps(_build_payload(world, params["organisation"]))
-    timestamp = f"{int(time.time())}" if params.get("stamped") else ""
+    includes_timestamp = params.get("stamped")  # Grafana can optionally sign the time together with the body
+    timestamp = str(int(time.time())) if includes_timestamp else ""
     signed_content = f"{timestamp}:{body}" if timestamp else body
     signature = hmac.new(params["secret"].encode(), signed_content.encode(), hashlib.sha256).hexdigest()
     headers = {"X-Grafana-Alerting-Signature": signature, "Content-Type": "application/json"}
