@@ -53,18 +53,22 @@ def query_timeseries(world: World, request: Request) -> Response:
     start = int(attributes.get("from") or 0) // 1000
     end = int(attributes.get("to") or 0) // 1000
     all_series = _run_queries(world, request, query_text, start, end, interval)
+    result = _align_series(all_series)
+    return json_response(200, {"data": {"id": "0", "type": "timeseries_response", "attributes": result}})
 
+
+def _align_series(all_series: list[dict[str, Any]]) -> dict[str, object]:
+    """Put the series on one time axis, with None where a series has no point."""
     times = sorted({timestamp for series in all_series for timestamp, _ in series["pointlist"]})
     values = []
     for series in all_series:
         value_by_time = dict(series["pointlist"])
         values.append([value_by_time.get(timestamp) for timestamp in times])
-    result = {
+    return {
         "series": [{"group_tags": [], "query_index": index, "unit": None} for index, _ in enumerate(all_series)],
         "times": [int(timestamp) for timestamp in times],
         "values": values,
     }
-    return json_response(200, {"data": {"id": "0", "type": "timeseries_response", "attributes": result}})
 
 
 @ROUTES.add("GET", "/api/v1/query")

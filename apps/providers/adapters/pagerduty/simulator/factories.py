@@ -71,15 +71,12 @@ def change_status(record: dict[str, Any], status: str, timestamp: float, by: str
 
 
 def serialize_incident(record: dict[str, Any], base_url: str, settings: dict[str, Any]) -> dict[str, object]:
-    """Serialize an incident for the REST API. Notes, status updates and log entries have separate endpoints.
-
-    If the `event_keys` setting is "on_alerts", an incident that the Events API created has its key only on its alert.
-    Responder fields appear only if the account's plan has the `coordinated_responding` ability.
-    """
+    """Serialize an incident for the REST API. Notes, status updates and log entries have separate endpoints."""
     hidden_fields = {"notes", "status_updates", "log", "body", "by_event", "alert"}
-    if record.get("by_event") and settings.get("event_keys") == "on_alerts":
+    is_from_events_api = record.get("by_event")
+    if is_from_events_api and settings.get("event_keys") == "on_alerts":  # only the incident's alert shows the key
         hidden_fields.add("incident_key")
-    if "coordinated_responding" not in settings["abilities"]:
+    if "coordinated_responding" not in settings["abilities"]:  # a feature of the account's pricing plan
         hidden_fields |= {"responder_requests", "incidents_responders"}
     hidden_fields |= {name for name in ("priority", "conference_bridge") if record[name] is None}
     fields = {name: value for name, value in record.items() if name not in hidden_fields}

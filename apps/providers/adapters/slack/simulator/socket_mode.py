@@ -78,7 +78,7 @@ def list_received_messages(world: World, slug: object) -> list[Fields]:
 
 
 def _list_connections(world: World, params: dict[str, object]) -> list[WebSocketConnection]:
-    """Return the organisation's open Slack WebSockets. A connection's slug is the simulator's, not the tenant's."""
+    """Return the open WebSockets to the Slack simulator. Each connection is named after its organisation."""
     return [
         connection
         for connection in world.websockets

@@ -140,6 +140,18 @@ def _validate_payload(world: World, status_page: dict[str, Any], payload: dict[s
         raise api_error(world, 422, "Component ids do not belong to this page")
 
 
+def _set_component_statuses(status_page: dict[str, Any], new_statuses: dict[str, str]) -> list[dict[str, object]]:
+    """Set the components' statuses, and return the changes as an incident update lists them."""
+    changes: list[dict[str, object]] = []
+    for component_id, status in new_statuses.items():
+        component = status_page["components"][component_id]
+        changes.append(
+            {"code": component_id, "name": component["name"], "old_status": component["status"], "new_status": status}
+        )
+        component["status"] = status
+    return changes
+
+
 def _apply_changes(
     world: World, status_page: dict[str, Any], incident: dict[str, Any], payload: dict[str, Any]
 ) -> None:
@@ -149,13 +161,7 @@ def _apply_changes(
             incident[name] = payload[name]
 
     new_statuses = payload.get("components") or {}
-    affected_components = []
-    for component_id, status in new_statuses.items():
-        component = status_page["components"][component_id]
-        affected_components.append(
-            {"code": component_id, "name": component["name"], "old_status": component["status"], "new_status": status}
-        )
-        component["status"] = status
+    affected_components = _set_component_statuses(status_page, new_statuses)
     added_ids = payload.get("component_ids") or []
     component_ids = [*incident["component_ids"], *added_ids, *new_statuses]
     incident["component_ids"] = list(dict.fromkeys(component_ids))

@@ -14,23 +14,23 @@ def build_initial_state(epoch: float) -> State:
     return {
         "simulation": default_settings(
             restore_seconds=600,
-            begins_after_seconds=0,
+            begins_after_seconds=0,  # the delay before an accepted restore starts
             restore_ends="well",  # or "failed" or "never"
             plan="pro",
             pitr=True,  # whether the point-in-time recovery add-on is enabled
             window_days=7,  # how far back it can restore
-            lag_seconds=120,
-            restore_points=True,
-            point_seconds=5,
-            point_ends="AVAILABLE",
-            completed_on=True,
-            rights="full",
+            lag_seconds=120,  # the age of the latest restorable time
+            restore_points=True,  # whether the account has this feature
+            point_seconds=5,  # how long a restore point takes to create
+            point_ends="AVAILABLE",  # its final status
+            completed_on=True,  # whether its completion time is reported
+            rights="full",  # or "read"
             status="",  # overrides the project's status if set
             unhealthy=[],  # the names of services that report as unhealthy
-            refusal_status=400,
-            requests_per_minute=0,
+            refusal_status=400,  # the HTTP status for an impossible restore
+            requests_per_minute=0,  # 0 means no limit
         ),
-        "window": {"minute": 0, "used": 0},
+        "window": {"minute": 0, "used": 0},  # the rate limit counter
         "tokens": {get_access_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "projects": {
             get_project_ref(organisation): _build_project(organisation, epoch) for organisation in ORGANISATIONS
