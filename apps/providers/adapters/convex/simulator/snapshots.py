@@ -110,7 +110,7 @@ def perform_import(world: World, request: Request) -> Response:
         is_requested = import_job["id"] == request.json_object().get("importId")
         if is_requested and import_job["state"] == "waiting_for_confirmation":
             completes_at = world.now() + world.settings("convex")["import_seconds"]
-            import_job.update(state="in_progress", due=completes_at)
+            import_job |= {"state": "in_progress", "due": completes_at}
             request.record_effect("import", organisation=deployment["organisation"], mode=import_job["mode"])
             return json_response(200, None)
     raise api_error(400, "ImportNotWaiting", "The import is not waiting for confirmation.")
