@@ -165,8 +165,8 @@ def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mappi
 
 
 def list_root_causes(rollback_ids: Iterable[UUID]) -> list[Mapping[str, str]]:
-    # A rollback leaves a pin, which blocks deployments. The root cause is part of the request to deploy despite it.
     """Return the `root_cause` and `evidence` submitted after these rollbacks, oldest first."""
+    # A rollback leaves a pin, which blocks deployments. The root cause is part of the request to deploy despite it.
     pin_ids = [str(pin_id) for pin_id in Pin.objects.filter(rollback_id__in=rollback_ids).values_list("pk", flat=True)]
     pin_requests = ApprovalRequest.objects.filter(
         kind=APPROVAL_KIND, subject_kind="pin", subject_id__in=pin_ids
