@@ -16,7 +16,7 @@ from apps.communications.chat import live_messages
 from apps.communications.chat.role_mentions import set_groups
 from apps.communications.models import LiveMessage, Notification
 from apps.communications.notifications import dispatcher
-from apps.communications.notifications.dispatcher import describe_reminder_channels
+from apps.communications.notifications.approval_notifications import describe_reminder_channels
 from apps.communications.notifications.routes import create_route
 from apps.communications.outbox.outbox import set_mention_policy
 from apps.communications.updates.lifecycle import post_update

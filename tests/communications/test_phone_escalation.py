@@ -12,7 +12,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import remind
 from apps.communications.models import Notification
 from apps.communications.notifications import delivery
-from apps.communications.notifications.dispatcher import describe_reminder_channels
+from apps.communications.notifications.approval_notifications import describe_reminder_channels
 from apps.communications.notifications.sample_message import send_test_notification
 from apps.communications.people import preferences
 from apps.providers.connections import webhooks

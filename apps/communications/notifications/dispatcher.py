@@ -6,12 +6,11 @@ misses.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
-from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
@@ -19,32 +18,24 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet, TextField
 from django.db.models.functions import Cast, Now
 
-from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.visibility import FULL_VISIBILITY, get_visibility
 from apps.approvals import events
 from apps.approvals.events import APPROVAL_REQUESTED, REMINDER_SENT
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.reminders import format_slot_roles
-from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.voters import list_open_slots
-from apps.communications.chat.buttons import get_request_url
-from apps.communications.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.communications.chat.incident_channels import request_channel
 from apps.communications.chat.live_messages import is_internal_chat, schedule_refresh
 from apps.communications.events import UPDATE_CORRECTED, UPDATE_OVERDUE, UPDATE_POSTED
 from apps.communications.models import LiveMessageKind, Notification, Update
-from apps.communications.notifications import approval_messages
-from apps.communications.notifications.channels import format_channel_name
+from apps.communications.notifications.approval_notifications import notify_approvers, remind_approvers
 from apps.communications.notifications.corrections import apply_update_correction, notify_pagers_of_change
-from apps.communications.notifications.direct_messages import DIRECT_MESSAGE_HANDLERS, post_and_mention
-from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
-from apps.communications.notifications.reachability import get_pending_approvers, list_notifications
+from apps.communications.notifications.direct_messages import DIRECT_MESSAGE_HANDLERS
 from apps.communications.notifications.routes import route_update, send_to_newly_due_routes
-from apps.communications.notifications.scoped_channels import find_connection, list_connections, list_run_connections
+from apps.communications.notifications.scoped_channels import (
+    CHAT_ROLE,
+    find_connection,
+)
 from apps.communications.outbox.formats import get_chat_provider
-from apps.communications.outbox.outbox import RelatedObjects, enqueue, enqueue_thread_root, get_channel_mentions
+from apps.communications.outbox.outbox import enqueue, enqueue_thread_root, get_channel_mentions
 from apps.communications.subscribers.mailing import email_subscribers
 from apps.communications.updates import lifecycle
 from apps.communications.updates.auto_rollback_updates import (
@@ -67,8 +58,6 @@ from apps.providers.models import Connection
 from apps.rollbacks.groups import events as group_events
 from apps.timeline.models import Event
 
-CHAT_ROLE = "chat"
-MAX_NAMES_LISTED = 5  # above this, show a count
 SWEEP_WINDOW = timedelta(hours=1)  # the sweep ignores anything older
 
 _is_muted: ContextVar[bool] = ContextVar("notifications_muted", default=False)
@@ -209,177 +198,6 @@ def _get_incidents_without_thread() -> QuerySet[Incident]:
     chat_environments = EnvironmentConnection.objects.filter(role=CHAT_ROLE).values("environment")
     recent_incidents = Incident.objects.active().filter(declared_at__gt=Now() - SWEEP_WINDOW)
     return recent_incidents.affecting_any(chat_environments).exclude(Exists(thread_roots))
-
-
-@transaction.atomic
-def notify_approvers(approval_request: ApprovalRequest) -> int:
-    """Announce an approval request in the environments' chats and to each approver. Return the number queued."""
-    if approval_request.state != ApprovalState.OPEN:
-        return 0
-    # Requests that are approved together share a `joint_id`, and so one deduplication key and one announcement.
-    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
-    if approval_request.joint_id and _was_sent(approval_request, reason):
-        return 0
-
-    incident = approval_request.incident
-    requests = list_decided_together(approval_request)
-    chats = _list_request_chats(requests)
-    requests_by_approver = approval_messages.assign_approvers(requests)
-    channels = RecipientChannels(requests_by_approver, incident or approval_request, approval_request.organisation_id)
-    can_reach_approver = any(channels.list_labels(person) for person in channels.people)
-    if not chats and not can_reach_approver:
-        return 0
-
-    message = approval_messages.ApprovalMessage(requests)
-    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
-    queued_count = 0
-    for chat in chats:
-        visibility = FULL_VISIBILITY
-        is_coordinated_rollback = bool(message.status)
-        if incident and is_coordinated_rollback:  # it may include environments that this chat cannot see
-            visibility = get_channel_visibility(chat, incident)
-        text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
-        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, **related)
-    urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
-    return queued_count + notify_people(
-        channels,
-        lambda person: message.render(get_visibility(person)),
-        subject=message.subject,
-        link_url=approval_request.url,
-        urgent_ids=urgent_ids,
-        requests_by_person=requests_by_approver,
-        reason=reason,
-        **related,
-    )
-
-
-def _was_sent(approval_request: ApprovalRequest, reason: str) -> bool:
-    has_reason = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
-    return list_notifications(approval_request).filter(has_reason).exists()
-
-
-def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequence[Person]) -> set[UUID]:
-    """Return the IDs of the users whose quiet hours the first notification overrides.
-
-    For each request, these are the on-call approvers or, if there are none, all eligible approvers.
-    """
-    first = requests[0]  # several requests form a joint approval, for which the first one stands
-    contacts = schedule.get_role_contacts(
-        first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
-    )
-    on_call_ids = {person.pk for group in contacts.values() for person in group.people}
-    # Get each request's approvers. Without a joint approval there is one request, and `people` are its approvers.
-    approvers_per_request = map(get_pending_approvers, requests) if first.joint_id else [people]
-    recipient_ids: set[UUID] = set()
-    for approvers in approvers_per_request:
-        eligible_ids = {person.pk for person in approvers}
-        on_call_approver_ids = on_call_ids & eligible_ids
-        recipient_ids.update(on_call_approver_ids or eligible_ids)
-    return recipient_ids
-
-
-@transaction.atomic
-def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
-    """Remind pending approvers in chat and individually, and return the number of notifications queued.
-
-    Each request of a joint approval records its own reminder event. Events close in time share a deduplication key, so
-    each person is reminded once, but a later event may still add recipients. A replay (`is_replay`) is the recovery
-    sweep repeating an event, and adds none.
-    """
-    if approval_request.state != ApprovalState.OPEN:
-        return 0
-    requests = list_decided_together(approval_request)
-    incident = approval_request.incident
-    reason = f"asked-again:{approval_messages.get_reminder_round(requests, event)}"  # the deduplication key
-    may_add_recipients = approval_request.joint_id and not is_replay
-    if not may_add_recipients and _was_sent(approval_request, reason):
-        return 0
-
-    deadline = approval_messages.format_deadline(requests)
-    approvers, missing_roles = _select_reminded(approval_request, requests, event)
-    subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
-    body = f"{subject}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
-    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
-    text = f"{body}\n{get_request_url(approval_request)}"
-
-    queued_count = 0
-    for chat in _list_request_chats(requests):
-        queued_count += post_and_mention(
-            chat, approvers, text, direct_text=lambda person: text, reason=reason, **related
-        )
-    urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
-    return queued_count + notify_people(
-        RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
-        body,
-        subject=subject,
-        link_url=approval_request.url,
-        urgent_ids=urgent_ids,
-        phone_alert_ids=urgent_ids,
-        requests_by_person=approvers,
-        reason=reason,
-        **related,
-    )
-
-
-class ReminderRecipients(NamedTuple):
-    """Whom to remind of which request, and the roles whose votes are missing."""
-
-    approvers: dict[Person, ApprovalRequest]
-    missing_roles: str
-
-
-def _select_reminded(
-    approval_request: ApprovalRequest, requests: Sequence[ApprovalRequest], event: Event
-) -> ReminderRecipients:
-    """Return whom to remind, and a description of the roles whose votes are missing.
-
-    A reminder goes to the approvers of the missing votes (slots) that it names. If a user sent it for all missing votes
-    of a request in a joint approval, it goes to the approvers of all of that approval's `requests`.
-    """
-    reminder = events.ReminderDetails.parse(event.details)
-    slots = list(approval_request.slots.filter(position__in=reminder.slot_positions))
-    is_manual_joint_reminder = approval_request.joint_id and event.actor_id
-    if is_manual_joint_reminder and len(slots) >= len(list_open_slots(approval_request)):
-        open_slots = [slot for request in requests for slot in list_open_slots(request)]
-        missing_roles = format_slot_roles(approval_request, open_slots)
-        return ReminderRecipients(approval_messages.assign_approvers(requests), missing_roles)
-    approvers = approval_messages.assign_approvers([approval_request], [slot.roles for slot in slots])
-    return ReminderRecipients(approvers, reminder.missing_roles)
-
-
-def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None = None) -> list[str]:
-    """Describe the chats and personal channels that a reminder would use, for all missing votes or one `position`."""
-    requests = list_decided_together(approval_request)
-    chat_labels = []
-    for chat in _list_request_chats(requests):
-        channel_name = format_channel_name(chat.settings.get("channel"))
-        chat_labels.append(f"{chat.name} {channel_name}" if channel_name else chat.name)
-
-    if position is None:
-        approvers = approval_messages.assign_approvers(requests)
-    else:
-        slot_roles = [slot.roles for slot in approval_request.slots.filter(position=position)]
-        approvers = approval_messages.assign_approvers([approval_request], slot_roles)
-    incident = approval_request.incident
-    channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
-    return chat_labels + _describe_personal_channels(channels, urgent=is_urgent(incident))
-
-
-def _describe_personal_channels(channels: RecipientChannels, *, urgent: bool) -> list[str]:
-    labels_by_name = {}
-    for person in channels.people:
-        phone_labels = channels.list_phone_labels(person) if urgent else []
-        labels_by_name[person.name] = channels.list_labels(person) + phone_labels
-    descriptions = [f"{name} via {join_names(labels, 'and')}" for name, labels in labels_by_name.items() if labels]
-    if len(descriptions) > MAX_NAMES_LISTED:
-        return [f"{len(descriptions)} users via email or push notification"]
-    return descriptions
-
-
-def _list_request_chats(requests: Sequence[ApprovalRequest]) -> list[Connection]:
-    if incident := requests[0].incident:
-        return list_run_connections(CHAT_ROLE, incident, *(request.environment_id for request in requests))
-    return list_connections(CHAT_ROLE, requests[0], requests[0].organisation_id)
 
 
 def get_incident_chat(incident: Incident | None, organisation_id: UUID) -> Connection | None:

@@ -10,6 +10,8 @@ from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 
+CHAT_ROLE = "chat"
+
 
 def find_connection(role: str, subject: object, organisation_id: UUID) -> Connection | None:
     """Return the first connection with this role in the scope of `subject`, or None."""

@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.accounts.roles import changes as role_changes
 from apps.communications.chat.live_messages import build_card
 from apps.communications.models import LiveMessageKind, Notification
-from apps.communications.notifications.dispatcher import notify_approvers
+from apps.communications.notifications.approval_notifications import notify_approvers
 from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
 from apps.deployments.production import host_polling
 from apps.postmortems.draft import build_initial_content
