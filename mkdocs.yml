@@ -72,6 +72,7 @@ nav:
           - how-to/single-sign-on.md
           - how-to/manage-users.md
           - how-to/notifications.md
+          - how-to/paging.md
           - how-to/import-data.md
           - how-to/rename-and-archive.md
           - how-to/deploy-gate.md

@@ -38,6 +38,7 @@ from apps.communications.api.chat import router as chats
 from apps.communications.api.links import router as links
 from apps.communications.api.maintenance import router as maintenance
 from apps.communications.api.message_previews import router as message_previews
+from apps.communications.api.pages import router as pages
 from apps.communications.api.public_page import router as status_page
 from apps.communications.api.reminders import router as reminders
 from apps.communications.api.routes import router as routes
@@ -185,6 +186,7 @@ for router in (
     deployments,
     approvals,
     reminders,
+    pages,
     break_glass,
     acknowledgements,
     rules,

@@ -55,15 +55,36 @@ class CommunicationsConfig(AppConfig):
     def _register_alert_hooks(self) -> None:
         """Register the paging of responders for alerts and failed verifications."""
         from apps.communications.notifications import alert_paging, failed_verifications
+        from apps.communications.paging import external_pagers, lifecycle, moves, pager_polling
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection.failed_verifications import register_failure_notifier
+        from apps.incidents.merging import register_merge_handler
 
         register_failure_notifier(failed_verifications.notify_of_failure)
+        register_merge_handler(lifecycle.transfer_to_survivor)
         register_periodic_task(
             "page for new alerts",
             alert_paging.page_for_new_alerts,
             interval_seconds=2,
             due=[alert_paging.get_alerts_to_page],
+        )
+        register_periodic_task(
+            "escalate and resolve pages", lifecycle.advance_due_pages, interval_seconds=2, due=[lifecycle.get_due_pages]
+        )
+        register_periodic_task(
+            "transfer pages after a move", moves.transfer_pages, interval_seconds=3, due=[moves.get_moved_incidents]
+        )
+        register_periodic_task(
+            "update external pagers",
+            external_pagers.queue_state_changes,
+            interval_seconds=2,
+            due=[external_pagers.get_outdated_triggers],
+        )
+        register_periodic_task(
+            "poll external pagers",
+            pager_polling.poll_pagers,
+            interval_seconds=30,
+            due=[pager_polling.get_unanswered_triggers],
         )
 
     def _register_notification_tasks(self) -> None:
@@ -96,7 +117,7 @@ class CommunicationsConfig(AppConfig):
             "page on-call responders",
             alert_paging.page_on_call,
             interval_seconds=3,
-            due=[alert_paging.get_recent_detections],
+            due=[alert_paging.get_unannounced_detections],
         )
         register_periodic_task(
             "announce run progress",

@@ -49,6 +49,14 @@ CHAT_CHANNEL_FAILED = register_event_kind(
     "chat_channel.failed",
     "Could not set up channel #{channel} in {connection}, so messages stay in the incident's thread. {reason}",
 )
+PAGE_ROUTED = register_event_kind("page.routed", "Paging {names} ({level}): {title}")
+PAGE_ACKNOWLEDGED = register_event_kind("page.acknowledged", "{actor} acknowledged the page: {title}")
+PAGE_HANDLED_EXTERNALLY = register_event_kind(
+    "page.externally_acknowledged", "The page was acknowledged or resolved in {pager}: {title}"
+)
+PAGE_UNANSWERED = register_event_kind("page.unanswered", "No one on call acknowledged the page: {title}")
+PAGE_UNDELIVERED = register_event_kind("page.undelivered", "No one on call could be reached: {title}")
+PAGE_RESOLVED = register_event_kind("page.resolved", "Closed the page: {title}")
 DEVICE_ADDED = register_event_kind("device.added", "{actor} enabled push notifications on {device}")
 DEVICE_REMOVED = register_event_kind("device.ended", "Push notifications for {name} were disabled on {device}{because}")
 SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "Update queued for email delivery to {readers}")

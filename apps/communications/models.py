@@ -18,6 +18,7 @@ from apps.communications.chat_models import (
 )
 from apps.communications.device_models import Device
 from apps.communications.maintenance_models import Maintenance, MaintenanceComponent, PendingMaintenance
+from apps.communications.page_models import Page, PageLevel, PageState
 from apps.communications.status_page_models import Component, DailyCheckSummary, StatusPage, StatusPageLogo
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
@@ -39,6 +40,9 @@ __all__ = [
     "MaintenanceComponent",
     "MentionPolicy",
     "Notification",
+    "Page",
+    "PageLevel",
+    "PageState",
     "PendingMaintenance",
     "PendingUpdate",
     "PersonalChannel",
@@ -234,6 +238,11 @@ class Notification(OrganisationRow):
     )
     route = TenantForeignKey(Route, null=True, related_name="notifications")
     update = TenantForeignKey(Update, null=True, related_name="notifications")
+    page = TenantForeignKey(Page, null=True, related_name="notifications")
+    page_level = models.CharField(max_length=16, choices=PageLevel, blank=True, default="", db_default="")
+    # For an external pager: the state to set there and, unless this notification opens the incident, the one that did.
+    pager_state = models.CharField(max_length=12, choices=PageState, blank=True, default="", db_default="")
+    trigger = TenantForeignKey("self", null=True, related_name="+")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # in chat: sole viewers
     # Number of subscriber recipients, whose email addresses are deleted once delivery is final. `leaving` holds each
     # one's unsubscribe URL.
@@ -283,6 +292,11 @@ class Notification(OrganisationRow):
             ),
             models.Index(
                 fields=["person", "created_at"], name="notifications_by_person", condition=Q(person__isnull=False)
+            ),
+            models.Index(
+                fields=["incident"],
+                name="open_pager_triggers",
+                condition=Q(trigger=None, pager_state__in=["triggered", "acknowledged"]),
             ),
         ]
 

@@ -7,6 +7,7 @@ from collections import defaultdict
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.communications.paging.status import list_unacknowledged
 from apps.dashboard.situation import build_situation
 from apps.incidents import scope
 from apps.incidents.commitments import list_open_follow_ups
@@ -38,6 +39,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
         "situation": situation,
         "strip": build_header(incident, "incident", recovered_at=situation.recovered_at),
         "incident": incident,
+        "paging_statuses": list_unacknowledged(incident),
         "rollbacks": list(_group_runs(runs).items()),
         "checklists": checklists,
         "follow_ups": follow_ups,

@@ -17,6 +17,7 @@ from apps.communications import events as communication_events
 from apps.core.task_isolation import process_each
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
+from apps.detection import events as detection_events
 from apps.drills import events as drill_events
 from apps.drills.models import Drill
 from apps.incidents import events as incident_events
@@ -74,6 +75,10 @@ CONFIGURATION_EVENTS = (
     deployment_events.FREEZE_LIFTED,
     deployment_events.CONNECTION_MARKED_SEPARATE,
     deployment_events.PRODUCTION_ACCOUNT_RELEASED,
+    detection_events.RULE_CREATED,
+    detection_events.RULE_RETIRED,
+    detection_events.WATCH_STARTED,
+    detection_events.WATCH_ENDED,
     provider_events.CREATED,
     provider_events.CHANGED,
     provider_events.CHECKED,

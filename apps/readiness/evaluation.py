@@ -11,7 +11,18 @@ from django.urls import reverse
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.readiness import rate_limits
-from apps.readiness.checks import approvers, backup, credentials, drill, images, playbook, runner, schema, target
+from apps.readiness.checks import (
+    approvers,
+    backup,
+    credentials,
+    drill,
+    images,
+    paging,
+    playbook,
+    runner,
+    schema,
+    target,
+)
 from apps.readiness.context import CheckContext, build_context
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, get_worst_state
 
@@ -27,6 +38,7 @@ CHECKS: dict[CheckName, Check] = {
     CheckName.RUNNER: runner.run,
     CheckName.BACKUP: backup.run,
     CheckName.APPROVERS: approvers.run,
+    CheckName.PAGING: paging.run,
     CheckName.DRILL: drill.run,
     CheckName.PLAYBOOK: playbook.run,
 }

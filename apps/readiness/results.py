@@ -26,6 +26,7 @@ class CheckName(models.TextChoices):
     RUNNER = "runner", "Runner"
     PLAYBOOK = "playbook", "Playbook"
     APPROVERS = "approvers", "Approvers"
+    PAGING = "paging", "Paging"
     SCHEMA = "schema", "Database schema"
     BACKUP = "backup", "Backup"
     DRILL = "drill", "Last proven"

@@ -29,6 +29,8 @@ PUBLIC_VIEWS = {
     "communications:subscription",  # emailed token
     "communications:confirm_subscription",
     "communications:create_receipt",  # token in the push notification
+    "communications:page_link",  # token in the page
+    "communications:page_keypress",
     "drills:feed",  # secret URL
     "readyz",
     "metrics",  # needs the operator's token; 404 without it
@@ -132,6 +134,7 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
     token_authenticated = {"communications:subscription", "communications:create_receipt"}  # authenticated by a token
+    token_authenticated |= {"communications:page_link", "communications:page_keypress"}
     csrf_exempt = {"readyz", "webhook", "pagerduty_enqueue", *token_authenticated, *RUNNER_VIEWS}
     csrf_exempt.add("single_sign_on_logout")  # signed by the SSO provider
     assert [entry for entry in not_forbidden if entry[0] not in csrf_exempt] == []

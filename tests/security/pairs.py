@@ -191,6 +191,8 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "set_mention_policy": "communications:save_mention_policy",
     "get_groups": "communications:routes",
     "put_groups": "communications:save_chat_groups",
+    "list_pages": "communications:delivery_log",
+    "acknowledge_page": "communications:acknowledge_page",
     "list_linked_incidents": "communications:delivery_log",
     "set_linked_incident": "communications:link_external_incident",
     "list_chat_accounts": "accounts:profile",

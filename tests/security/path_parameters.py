@@ -54,6 +54,8 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
     (r"/notification-rules/", "pk", "route"),
     (r"/chat-accounts/", "pk", "chat_account"),
     (r"/profile/devices/", "pk", "device"),
+    (r"/pages/", "pk", "on_call_page"),
+    (r"/api/v1/pages/", "id", "on_call_page"),
     (r"/messages/", "pk", "message"),
     (r"/api/v1/chat-accounts/", "id", "chat_account"),
     (r"/subscribers/", "pk", "subscription"),

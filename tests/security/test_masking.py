@@ -26,6 +26,8 @@ SECRET_URL_ARGS = {
     "communications:confirm_subscription": [SECRET],
     "communications:create_receipt": [SECRET],
     "communications:link_chat": [SECRET],
+    "communications:page_link": [SECRET],
+    "communications:page_keypress": [SECRET],
     "drills:feed": [SECRET],
 }
 

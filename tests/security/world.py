@@ -36,6 +36,7 @@ from apps.checklists import lifecycle as checklists
 from apps.communications.maintenance.publishing import Announcement, publish
 from apps.communications.models import ChatAccount, Component, Device, Notification, PendingUpdate, Subscription
 from apps.communications.notifications.routes import create_route
+from apps.communications.paging.lifecycle import PageCause, build_page
 from apps.communications.status_page import shared_links
 from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
@@ -407,6 +408,8 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         link_url=incident.get_absolute_url(),
         state="delivered",
     )
+    page = build_page(incident, PageCause("test", "P1", "Down", incident.environment))
+    page.save()
     component = Component.objects.create(
         organisation=tenant.organisation, environment=tenant.environment, name="The portal"
     )
@@ -417,6 +420,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         "chat_account": account.pk,
         "device": device.pk,
         "message": message.pk,
+        "on_call_page": page.pk,
         "note": note.pk,
         "file": note.attachments.get().pk,
         "route": route.pk,

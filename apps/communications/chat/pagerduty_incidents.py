@@ -11,6 +11,7 @@ from django.db.models import Q, QuerySet
 from apps.accounts.actors import Principal
 from apps.communications import events
 from apps.communications.models import LinkedIncident, Notification, Route
+from apps.communications.outbox.outbox import CORRECTION_PREFIX
 from apps.communications.permissions import may_post_update
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
@@ -21,7 +22,7 @@ from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
-from rollback_portal.sdk.contract import ActionCall, AttemptContext
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, Observation
 
 PAGING_ROLE = "paging"
 PLAYBOOK_INPUT_NAME = "pagerduty_incident"
@@ -84,7 +85,7 @@ def get_reference(incident: Incident, connection: Connection) -> str:
 def _get_delivered_pages(incident: Incident, connection: Connection) -> QuerySet[Notification]:
     """Return the notifications that paged responders, as opposed to status updates, latest first."""
     pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    return pages.order_by("-created_at")
+    return pages.exclude(reason__startswith=CORRECTION_PREFIX).order_by("-created_at")
 
 
 def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
@@ -96,16 +97,25 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     page = _get_delivered_pages(incident, connection).first()
     if page is None:
         return ""
-    # Rebuild the call that sent the page, so that `observe` can look up its result. Nobody is paged again.
-    attempt = AttemptContext(
-        idempotency_key=str(page.pk), attempt_id=str(uuid4()), marker=str(page.pk), reason=page.reason
-    )
-    trigger = ActionCall("trigger", {"summary": page.text[:MAX_SUMMARY_LENGTH]})
-    provider = registry.get_provider(connection.provider)
-    observation = provider.observe(credentials.load_config(connection), trigger, attempt)
+    observation = observe_trigger(page)
     reference = str(observation.readings.get("incident") or "")[:MAX_REFERENCE_LENGTH]
     Notification.objects.filter(pk=page.pk).update(external_reference=reference)
     return reference
+
+
+def observe_trigger(trigger: Notification) -> Observation:
+    """Look up the incident that a notification opened at a pager, by rebuilding its call. Nobody is paged again."""
+    connection = trigger.required_connection
+    attempt = AttemptContext(
+        idempotency_key=str(trigger.pk), attempt_id=str(uuid4()), marker=str(trigger.pk), reason=trigger.reason
+    )
+    call = ActionCall("trigger", {"summary": trigger.text[:MAX_SUMMARY_LENGTH]})
+    return registry.get_provider(connection.provider).observe(credentials.load_config(connection), call, attempt)
+
+
+def list_pager_slugs() -> list[str]:
+    """Return the providers that keep an incident for each page, unlike a generic HTTP endpoint."""
+    return [provider.slug for provider in registry.list_providers() if provider.roles == (PAGING_ROLE,)]
 
 
 def list_paging_connections(incident: Incident) -> list[Connection]:
@@ -114,8 +124,7 @@ def list_paging_connections(incident: Incident) -> list[Connection]:
     environment_links = EnvironmentConnection.objects.filter(
         environment__in=get_environment_ids(incident), role=PAGING_ROLE
     )
-    paging_slugs = [provider.slug for provider in registry.list_providers() if provider.roles == (PAGING_ROLE,)]
-    connections = Connection.objects.filter(organisation_id=incident.organisation_id, provider__in=paging_slugs)
+    connections = Connection.objects.filter(organisation_id=incident.organisation_id, provider__in=list_pager_slugs())
     is_in_use = Q(pk__in=routes.values("connection")) | Q(pk__in=environment_links.values("connection"))
     return list(connections.filter(is_in_use).order_by("name"))
 

@@ -1,41 +1,55 @@
-"""Pages the on-call engineer when a signal raises an alert, through the environment's pager and chat.
+"""Announces alerts and other signals in chat, and triggers a page for each urgent one.
 
-Runs periodically in every worker, so a crashed process loses nothing; the outbox deduplicates pages.
+Runs periodically in every worker, so a crashed process loses nothing. Each event has one deduplication key.
 """
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from operator import itemgetter
 from uuid import UUID
 
-from django.conf import settings
 from django.db import transaction
-from django.db.models import F, Q, QuerySet
-from django.db.models.functions import Now
+from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField, Value
+from django.db.models.functions import Concat, Now
 
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
+from apps.communications.models import Notification, Page
 from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
 from apps.communications.notifications.personal_messages import URGENT_SEVERITIES
 from apps.communications.notifications.scoped_channels import find_connection, list_additional_connections
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.paging import lifecycle, messages
 from apps.core.task_isolation import process_each
+from apps.deployments.models import Environment
 from apps.detection.alert_incidents import format_title
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.models import Incident
+from apps.incidents.scope import get_environment_ids
+from apps.providers.models import Connection
 
-MAX_SUBJECT_LENGTH = 200
+URGENT_SWEEP_WINDOW = timedelta(days=1)  # an urgent detection still pages after a long outage of the workers
+MAX_INGESTION_TIME = timedelta(minutes=1)  # from receiving an alert to storing the detection that it raises
 
 
-def get_recent_detections() -> QuerySet[IncidentDetection]:
-    """Return the last hour's detections on unresolved incidents."""
-    return IncidentDetection.objects.filter(raised_at__gt=Now() - SWEEP_WINDOW, incident__resolved_at=None)
+def get_unannounced_detections() -> QuerySet[IncidentDetection]:
+    """Return the recent detections of open incidents that have no page or notification for their severity."""
+    is_recent = Q(raised_at__gt=Now() - SWEEP_WINDOW)
+    is_urgent = Q(severity__in=URGENT_SEVERITIES, raised_at__gt=Now() - URGENT_SWEEP_WINDOW)
+    has_open_survivor = Q(incident__merged_into__isnull=False, incident__merged_into__resolved_at=None)
+    detections = IncidentDetection.objects.filter(
+        is_recent | is_urgent, Q(incident__resolved_at=None) | has_open_survivor
+    )
+
+    key = Concat(Value("alarm:"), OuterRef("pk"), Value(":"), OuterRef("severity"), output_field=TextField())
+    pages = Page.objects.filter(organisation=OuterRef("organisation"), deduplication_key=key)
+    notifications = Notification.objects.filter(organisation=OuterRef("organisation"), reason=key)
+    return detections.filter(~Exists(pages), ~Exists(notifications))
 
 
 def page_on_call() -> int:
-    """Queue notifications for the recent detections, once per severity. Return how many."""
-    detections = get_recent_detections().select_related("incident__service")
-    return sum(process_each(detections.prefetch_related("incident__affected_environments"), _queue_alert_notifications))
+    """Announce the new detections, once per severity. Return the number of notifications."""
+    return sum(process_each(get_unannounced_detections(), _announce_detection))
 
 
 def get_alerts_to_page() -> QuerySet[Alert]:
@@ -58,23 +72,22 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
     """
     incident_id, due_at = due_page
     assert due_at is not None
+    incident = lifecycle.lock_incident(incident_id)
     alerts = Alert.objects.filter(incident=incident_id, page_due_at=due_at)
     was_firing_when_due = Q(ended_at=None) | Q(changed_at__gt=due_at)
     relevant = alerts.filter(was_firing_when_due, incident__resolved_at=None)
-    most_severe_first = relevant.select_related("rule", "connection", "incident__service").order_by(
-        "rule__severity", "pk"
-    )
-    worst = most_severe_first.first()
+    worst = relevant.select_related("rule", "connection").order_by("rule__severity", "pk").first()
 
     queued_count = 0
-    if worst and worst.incident and worst.rule:
-        queued_count = _queue_page(
-            worst.incident,
+    if worst and worst.rule:
+        cause = lifecycle.PageCause(
+            deduplication_key=f"alarm:{incident_id}:{due_at.timestamp():.6f}",
             severity=worst.rule.severity,
             title=format_title(worst.title, relevant.count()),
-            description=f"Alert from {worst.connection.name} in {worst.incident.reference}: {worst.incident.title}",
-            reason=f"alarm:{incident_id}:{due_at.timestamp():.6f}",  # the deduplication key
+            environment=_get_environment(incident, worst),
+            alert=worst,
         )
+        queued_count = _announce(incident, cause)
 
     # Mark the alerts as handled, skipping rows that an incoming webhook has locked. Those are processed again on the
     # next run, where the deduplication key prevents a second page.
@@ -84,29 +97,61 @@ def _page_for_alerts(due_page: tuple[UUID, datetime | None]) -> int:
     return queued_count
 
 
-def _queue_alert_notifications(detection: IncidentDetection) -> int:
-    return _queue_page(
-        detection.incident,
+@transaction.atomic
+def _announce_detection(detection: IncidentDetection) -> int:
+    incident = lifecycle.lock_incident(detection.incident_id)
+    alert = _find_raising_alert(incident, detection)
+    cause = lifecycle.PageCause(
+        deduplication_key=f"alarm:{detection.pk}:{detection.severity}",
         severity=detection.severity,
-        title=detection.incident.title,
-        description=detection.description,
-        reason=f"alarm:{detection.pk}:{detection.severity}",  # deduplication key: one page per detection and severity
+        title=alert.title if alert else detection.description,
+        environment=_get_environment(incident, alert),
+        alert=alert,
     )
+    return _announce(incident, cause)
 
 
-def _queue_page(incident: Incident, *, severity: str, title: str, description: str, reason: str) -> int:
-    """Notify the incident's chats and, for an urgent severity, its pagers. Return the number queued."""
-    headline = f"{severity} {incident.service.name}: {title}"
-    text = f"{headline}\n{description}\n{settings.BASE_URL}{incident.get_absolute_url()}"
-    roles = [CHAT_ROLE, PAGING_ROLE] if severity in URGENT_SEVERITIES else [CHAT_ROLE]
-    connections = [find_connection(role, incident, incident.organisation_id) for role in roles]
-    for role in roles:
-        connections.extend(list_additional_connections(role, incident))
-    unique_connections = [connection for connection in dict.fromkeys(connections) if connection]
+def _find_raising_alert(incident: Incident, detection: IncidentDetection) -> Alert | None:
+    """Return the alert that was marked as paged just before the detection was stored. None for other signals."""
+    ingestion_period = (detection.raised_at - MAX_INGESTION_TIME, detection.raised_at)
+    alerts = incident.alerts.filter(paged_at__range=ingestion_period, rule__severity=detection.severity)
+    return alerts.order_by("-paged_at", "-rule__externally_visible", "began_at", "pk").first()
 
+
+def _get_environment(incident: Incident, alert: Alert | None) -> Environment:
+    """Return the alert's environment if the incident still affects it, otherwise the incident's primary one."""
+    if alert and alert.environment and alert.environment_id in get_environment_ids(incident):
+        return alert.environment
+    return incident.environment
+
+
+def _announce(incident: Incident, cause: lifecycle.PageCause) -> int:
+    """Post in the locked incident's chats and, if the cause is urgent, page. Return the number of notifications."""
+    key = cause.deduplication_key
+    is_repeat = Page.objects.filter(organisation=incident.organisation_id, deduplication_key=key).exists()
+    if is_repeat or incident.resolved_at:
+        return 0
+
+    page = lifecycle.build_page(incident, cause)  # supplies the text, and is saved only if urgent
+    is_urgent = cause.severity in URGENT_SEVERITIES
     queued_count = 0
-    for connection in unique_connections:
+    if is_urgent:
+        lifecycle.trigger(page, _list_connections(PAGING_ROLE, incident))
+        queued_count = page.notifications.count()
+    for chat in _list_connections(CHAT_ROLE, incident):
         queued_count += enqueue(
-            connection, text, reason=reason, incident=incident, subject=headline[:MAX_SUBJECT_LENGTH]
+            chat,
+            messages.format_body_with_link(page),
+            reason=key,
+            subject=messages.format_subject(page),
+            incident=incident,
+            page=page if is_urgent else None,
         )
     return queued_count
+
+
+def _list_connections(role: str, incident: Incident) -> list[Connection]:
+    """Return the distinct connections with this role in all the environments that the incident affects."""
+    primary = find_connection(role, incident, incident.organisation_id)
+    connections = dict.fromkeys([primary, *list_additional_connections(role, incident)])
+    return [connection for connection in connections if connection]

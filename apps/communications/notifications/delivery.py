@@ -21,6 +21,7 @@ from apps.communications.notifications import dispatcher
 from apps.communications.notifications.send_methods import REQUEST_CLOSED_MESSAGE, SendMethod, get_send_method
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
+from apps.communications.paging.external_pagers import is_obsolete
 from apps.communications.subscribers import mailing
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_queue, run_phases
@@ -88,6 +89,15 @@ def mark_undelivered(connection: Connection, external_reference: str, reason: st
     """Mark a notification as failed because the provider accepted it but could not reach the recipient."""
     notifications = Notification.objects.filter(connection=connection, external_reference=external_reference)
     notifications.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH])
+
+
+@transaction.atomic
+def mark_lost(notification: Notification, reason: str) -> None:
+    """Mark a delivered notification as failed because the provider did not act on it, and record that."""
+    delivered = Notification.objects.filter(pk=notification.pk, state="delivered")
+    updated_count = delivered.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH])
+    if updated_count:
+        _record_delivery_event(notification, events.NOTICE_FAILED, reason)
 
 
 def cancel_pending_notifications(person: Person, reason: str) -> None:
@@ -281,17 +291,19 @@ def _get_retry_delay(notification: Notification, outcome: Outcome) -> float:
 
 def _record_delivery_event(notification: Notification, event_kind: EventKind, reason: str) -> None:
     """Write a delivery event to the audit log, except for private and routine personal messages."""
-    if notification.connection is None:  # a personal email or push notification
+    if event_kind is events.NOTICE_FAILED and is_obsolete(notification):
+        return  # the page that it is about has been dealt with
+    if notification.connection is None and notification.page_id is None:  # a personal email or push notification
         is_routine = event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE
         if is_routine:
             return  # the approval request that it is about already shows these outcomes
-    elif notification.recipients and get_chat_provider(notification.connection):
+    elif notification.connection and notification.recipients and get_chat_provider(notification.connection):
         return  # a chat message with recipients is ephemeral: it is private and may contain a personal token
 
     first_line = notification.text.split("\n")[0]
     record_event(
         event_kind,
-        notification,
+        notification.page or notification,  # a page's events are hidden from those who cannot see its environment
         by=SYSTEM,
         incident=notification.incident_id,
         channel=_describe_recipient(notification),

@@ -26,6 +26,7 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.outbox import RelatedObjects, enqueue
+from apps.communications.paging.external_pagers import enqueue_trigger
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
@@ -67,7 +68,7 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: st
         return 0
     # Requests that are decided together have the same `joint_id`, and so cause only one page.
     deduplication_key = f"called:{request.joint_id or request.pk}"
-    return enqueue(
+    return enqueue_trigger(
         pager,
         text,
         reason=deduplication_key,

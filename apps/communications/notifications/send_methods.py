@@ -8,10 +8,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from django.conf import settings
+
 from apps.approvals.states import ApprovalState
 from apps.communications.chat import (
     incident_channels,
     live_messages,
+    page_buttons,
     pagerduty_incidents,
 )
 from apps.communications.chat.buttons import build_reply
@@ -26,16 +29,20 @@ from apps.communications.outbox.formats import (
     is_email_provider,
 )
 from apps.communications.outbox.outbox import CORRECTION_PREFIX
+from apps.communications.paging import external_pagers
+from apps.communications.paging.messages import get_acknowledgement_url, get_outgoing_text
 from apps.communications.people.portal_email import send_email
 from apps.communications.people.push_service import send_push
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
+from apps.providers.models import Connection
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import Message, SupportsChat
 from rollback_portal.sdk.capabilities.chat_channels import SupportsChannels
 from rollback_portal.sdk.contract import (
+    ActionCall,
     AttemptContext,
     ConnectionConfig,
     IdempotencyClass,
@@ -64,6 +71,8 @@ class SendMethod:
 
 def get_send_method(notification: Notification) -> SendMethod:
     """Return the send method for a notification. Raises if the connection's credentials cannot be decrypted."""
+    if external_pagers.is_obsolete(notification):
+        return _build_rejecting_method("Not sent: the page was already acknowledged or closed.")
     if notification.connection is None:
         return _get_builtin_method(notification)
     chat_provider = get_chat_provider(notification.connection)
@@ -75,6 +84,10 @@ def get_send_method(notification: Notification) -> SendMethod:
         return _build_rejecting_method(f"{notification.connection.name} does not support notifications.")
     if notification.delivery_channel in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notification)
+    if notification.trigger:
+        call = external_pagers.build_state_change_call(notification.trigger, notification.pager_state)
+        method = _get_call_method(provider, notification.connection, call)
+        return SendMethod(method.send)  # setting a state twice is harmless, so a retry needs no lookup
     return _get_action_method(provider, notification)
 
 
@@ -95,6 +108,22 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
         return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message))
 
     call = build_call(content)
+    if is_paging and not is_pager_follow_up and notification.incident:
+        incident_url = settings.BASE_URL + notification.incident.get_absolute_url()
+        call = _add_optional_parameters(provider, call, details=notification.text, url=incident_url)
+    return _get_call_method(provider, connection, call)
+
+
+def _add_optional_parameters(provider: Provider, call: ActionCall, **values: str) -> ActionCall:
+    """Add those of `values` that the action declares. A plugin's action need not declare any."""
+    actions = [action for action in provider.actions if action.name == call.action]
+    declared_names = {parameter.name for action in actions for parameter in action.parameters}
+    additions = {name: value for name, value in values.items() if name in declared_names}
+    return replace(call, parameters={**call.parameters, **additions})
+
+
+def _get_call_method(provider: Provider, connection: Connection, call: ActionCall) -> SendMethod:
+    """Return the method that makes a provider call, or one that rejects it if the call is invalid."""
     config = credentials.load_config(connection)
     if problems := provider.validate_action(call):
         return _build_rejecting_method(problems[0])
@@ -128,8 +157,13 @@ def _get_phone_method(provider: Provider, notification: Notification) -> SendMet
     config = credentials.load_config(notification.required_connection)
     webhook_url = webhooks.get_webhook_url(notification.required_connection)
     callback_url = webhook_url if webhook_url.startswith("https://") else ""  # for optional delivery reports
-    content = MessageContent(notification.text, notification.subject, recipients=tuple(notification.recipients))
+    content = MessageContent(
+        get_outgoing_text(notification), notification.subject, recipients=tuple(notification.recipients)
+    )
     call = build_phone_call(notification.delivery_channel, content, callback_url)
+    keypress_url = get_acknowledgement_url(notification, "communications:page_keypress")
+    if keypress_url.startswith("https://"):
+        call = _add_optional_parameters(provider, call, acknowledgement_url=keypress_url)
     return SendMethod(lambda attempt: provider.apply(config, call, attempt))
 
 
@@ -165,7 +199,7 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
         )
     if notification.update_id is None:
         return MessageContent(
-            notification.text,
+            get_outgoing_text(notification),
             notification.subject,
             recipients=tuple(notification.recipients),
             unsubscribe_urls=tuple(notification.unsubscribe_urls),
@@ -289,7 +323,9 @@ def _build_chat_message(notification: Notification) -> Message:
     if live_kind:  # a card that is edited as the status of its incident or approval request changes
         message = live_messages.build_card(notification, live_kind).message
     else:
-        message = Message(notification.text, mentions=tuple(notification.mentions))
+        message = Message(
+            notification.text, mentions=tuple(notification.mentions), buttons=page_buttons.build_buttons(notification)
+        )
 
     is_status_update = notification.update_id is not None
     is_thread_root = live_kind == LiveMessageKind.INCIDENT and not is_status_update

@@ -14,7 +14,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
 from apps.communications import events
-from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification, Route, Update
+from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification, Page, Route, Update
 from apps.communications.outbox.formats import get_chat_provider
 from apps.core.clock import database_now
 from apps.deployments.validation import INVISIBLE_CHARS
@@ -48,6 +48,8 @@ class RelatedObjects(TypedDict, total=False):
 
     incident: Incident | None
     approval_request: ApprovalRequest | None
+    page: Page | None
+    page_level: str
 
 
 class NotificationFields(RelatedObjects, total=False):
@@ -66,6 +68,8 @@ class NotificationFields(RelatedObjects, total=False):
     delivery_channel: str
     urgent: bool
     link_url: str
+    pager_state: str
+    trigger: Notification
 
 
 def enqueue(

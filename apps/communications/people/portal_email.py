@@ -12,6 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.mail import EmailMessage
 
 from apps.communications.models import Notification
+from apps.communications.paging.messages import get_outgoing_text
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 from rollback_portal.sdk.shared.smtp_replies import ReplyKind, SmtpReply, format_reply
 
@@ -23,7 +24,9 @@ def send_email(notification: Notification, attempt: AttemptContext) -> Outcome:
     assert notification.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"
     headers = {"Message-ID": f"<{notification.pk}@{host}>", "Auto-Submitted": "auto-generated"}
-    message = EmailMessage(notification.subject, notification.text, to=[notification.person.email], headers=headers)
+    message = EmailMessage(
+        notification.subject, get_outgoing_text(notification), to=[notification.person.email], headers=headers
+    )
     holds_lease = attempt.permit()
     if not holds_lease:
         return Outcome(OutcomeKind.NOT_SENT, "Another worker is sending this email.")

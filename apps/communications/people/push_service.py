@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from apps.communications.models import Device, Notification
+from apps.communications.paging.messages import get_acknowledgement_url
 from apps.communications.people import devices, web_push
 from apps.communications.people.messages import get_receipt_path, get_tracking_url
 from apps.communications.people.preferences import is_in_quiet_hours
@@ -89,7 +90,7 @@ def _build_payload(notification: Notification, is_silent: bool) -> bytes:
     payload = {
         "title": notification.subject or notification.text.partition("\n")[0],
         "body": notification.text[:MAX_BODY_LENGTH],
-        "url": get_tracking_url(notification),
+        "url": get_acknowledgement_url(notification) or get_tracking_url(notification),
         "receipt": get_receipt_path(notification),
         "tag": str(notification.approval_request_id or notification.pk),
         "silent": is_silent,

@@ -28,6 +28,8 @@ TRIGGER = Action(
             required=False,
             help="A custom key that later steps can use to acknowledge or resolve the incident.",
         ),
+        Parameter("details", "Details", required=False, help="Shown with the incident in PagerDuty."),
+        Parameter("url", "Link", required=False, help="A URL that responders can open from the incident."),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.KEYED,

@@ -55,13 +55,23 @@ def observe_trigger(access: ConnectionConfig, call: ActionCall, attempt: Attempt
 def trigger_incident(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Send a trigger event, or create the incident over REST if there is no routing key."""
     if has_credential(access, "routing_key"):
-        payload = {"summary": call.parameters["summary"], "source": "rollback-portal", "severity": "critical"}
-        details = {"reason": attempt.reason, "sent_by": CLIENT_NAME}
-        event_fields = {"client": CLIENT_NAME, "payload": {**payload, "custom_details": details}}
-        return send_event(access, attempt, "trigger", get_dedup_key(call, attempt), event_fields)
+        return send_event(access, attempt, "trigger", get_dedup_key(call, attempt), _build_event_fields(call, attempt))
     if not access.settings.get("service_id"):
         return rejected_outcome("Paging requires a routing key, or an API token and a service ID. Nothing was sent.")
     return _create_incident(access, call, attempt)
+
+
+def _build_event_fields(call: ActionCall, attempt: AttemptContext) -> dict[str, object]:
+    payload = {
+        "summary": call.parameters["summary"],
+        "source": "rollback-portal",
+        "severity": "critical",
+        "custom_details": {"reason": call.parameters.get("details") or attempt.reason, "sent_by": CLIENT_NAME},
+    }
+    fields: dict[str, object] = {"client": CLIENT_NAME, "payload": payload}
+    if url := call.parameters.get("url"):
+        fields["client_url"] = url
+    return fields
 
 
 def send_event(
@@ -85,13 +95,17 @@ def send_event(
 
 def _create_incident(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     incident_key = get_dedup_key(call, attempt)
+    details = call.parameters.get("details") or attempt.reason
+    url = call.parameters.get("url")
+    if url and url not in details:  # the REST API has no field for a link
+        details += f"\n{url}"
     body = {
         "incident": {
             "type": "incident",
             "title": call.parameters["summary"],
             "service": {"id": access.settings["service_id"], "type": "service_reference"},
             "incident_key": incident_key,
-            "body": {"type": "incident_body", "details": f"{attempt.reason}\n\n{SIGNATURE}"},
+            "body": {"type": "incident_body", "details": f"{details}\n\n{SIGNATURE}"},
         }
     }
     response = REST_API.mutate(access, attempt, "POST", "/incidents", body=body)

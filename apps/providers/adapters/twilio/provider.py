@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from xml.sax.saxutils import escape
+from xml.sax.saxutils import escape, quoteattr
 
 from apps.providers.adapters.twilio import preflight, webhooks
 from apps.providers.adapters.twilio.client import (
@@ -83,6 +83,12 @@ CALL = replace(
         RECIPIENTS_PARAMETER,
         Parameter("text", "Spoken message", help="Read aloud twice, in English."),
         CALLBACK_PARAMETER,
+        Parameter(
+            "acknowledgement_url",
+            "Acknowledgement URL",
+            required=False,
+            help="Asks the recipient to press 1. Twilio posts the key to this URL, which must return TwiML.",
+        ),
     ),
     undo="Calls cannot be undone.",
 )
@@ -197,8 +203,14 @@ def _build_content_fields(call: ActionCall) -> dict[str, str]:
     text = call.parameters["text"]
     if call.action == TEXT.name:
         return {"Body": text}
+    acknowledgement_url = call.parameters.get("acknowledgement_url")
+    if acknowledgement_url:
+        text += " Press 1 to acknowledge."
     say_element = f'<Say language="en-US">{escape(text)}</Say>'
-    return {"Twiml": f'<Response><Pause length="1"/>{say_element}<Pause length="2"/>{say_element}</Response>'}
+    script = f'<Pause length="1"/>{say_element}<Pause length="2"/>{say_element}'
+    if acknowledgement_url:
+        script = f'<Gather action={quoteattr(acknowledgement_url)} numDigits="1" timeout="10">{script}</Gather>'
+    return {"Twiml": f"<Response>{script}</Response>"}
 
 
 def _validate_recipients(call: ActionCall) -> list[str]:

@@ -1,0 +1,93 @@
+"""Opens incidents at external pagers, and acknowledges and resolves them, whatever the notification rules are.
+
+A trigger is the notification that opens one. Its `pager_state` is the last state that was queued for the pager.
+"""
+
+from __future__ import annotations
+
+from typing import Unpack
+
+from django.db import transaction
+from django.db.models import Q, QuerySet
+
+from apps.communications.chat.pagerduty_incidents import list_pager_slugs
+from apps.communications.models import Notification, PageState
+from apps.communications.outbox.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
+from apps.core.task_isolation import process_each
+from apps.providers.models import Connection
+from rollback_portal.sdk.contract import ActionCall
+
+PAGERDUTY_KEY_PREFIX = "rollback-portal-"  # the adapter's deduplication key is this prefix and the trigger's ID
+ACTION_BY_STATE: dict[str, str] = {PageState.ACKNOWLEDGED: "acknowledge", PageState.RESOLVED: "resolve"}
+
+# Conditions on a notification. A merged incident is stored as resolved, but continues in its survivor.
+_IS_OWN_INCIDENT_RESOLVED = Q(incident__merged_into=None, incident__resolved_at__isnull=False)
+_IS_SURVIVOR_RESOLVED = Q(incident__merged_into__resolved_at__isnull=False)
+_IS_RESOLVED = _IS_OWN_INCIDENT_RESOLVED | _IS_SURVIVOR_RESOLVED | Q(page__resolved_at__isnull=False)
+_IS_ACKNOWLEDGED = Q(page__acknowledged_at__isnull=False)
+
+
+def enqueue_trigger(
+    pager: Connection, text: str, *, reason: str, subject: str, **related: Unpack[RelatedObjects]
+) -> int:
+    """Queue a page at an external pager, to be resolved there with its open incident. Return 0 for a duplicate."""
+    fields: NotificationFields = {**related}
+    incident = related.get("incident")
+    if incident and not incident.resolved_at and pager.provider in list_pager_slugs():
+        fields["pager_state"] = PageState.TRIGGERED
+    return enqueue(pager, text, reason=reason, subject=subject, **fields)
+
+
+def is_obsolete(notification: Notification) -> bool:
+    """Return whether the notification would page someone, or acknowledge a page, after the need for it has passed."""
+    if notification.trigger:
+        return notification.pager_state != notification.trigger.pager_state
+    is_page = bool(notification.page_level or notification.pager_state)
+    return is_page and Notification.objects.filter(_IS_RESOLVED | _IS_ACKNOWLEDGED, pk=notification.pk).exists()
+
+
+def get_outdated_triggers() -> QuerySet[Notification]:
+    """Return the triggers that the pager has yet to be told to acknowledge or resolve.
+
+    A trigger that is still being delivered is left for later, so that its resolution cannot overtake it.
+    """
+    open_triggers = Notification.objects.filter(
+        trigger=None, pager_state__in=[PageState.TRIGGERED, PageState.ACKNOWLEDGED], state__in=["delivered", "given_up"]
+    )
+    # One team's response at its own pager must not silence another team's.
+    is_acknowledged_here = Q(pager_state=PageState.TRIGGERED, page__acknowledged_by__isnull=False)
+    return open_triggers.filter(_IS_RESOLVED | is_acknowledged_here)
+
+
+def queue_state_changes() -> int:
+    """Queue the outstanding acknowledgements and resolutions, and return how many."""
+    return sum(process_each(get_outdated_triggers(), _queue_state_change))
+
+
+@transaction.atomic
+def _queue_state_change(trigger: Notification) -> int:
+    outdated = get_outdated_triggers().filter(pk=trigger.pk)
+    if outdated.select_for_update(of=("self",), no_key=True).first() is None:  # another worker was first
+        return 0
+    new_state = PageState.RESOLVED if outdated.filter(_IS_RESOLVED).exists() else PageState.ACKNOWLEDGED
+    Notification.objects.filter(pk=trigger.pk).update(pager_state=new_state)
+    was_rejected_outright = trigger.delivered_at is None and trigger.attempts <= 1
+    if was_rejected_outright:
+        return 0
+    return enqueue(
+        trigger.required_connection,
+        f"{new_state.label}: {trigger.subject}",
+        # With this prefix, a worker of the previous version sends a note instead of a new page.
+        reason=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
+        incident=trigger.incident,
+        trigger=trigger,
+        pager_state=new_state,
+    )
+
+
+def build_state_change_call(trigger: Notification, new_state: str) -> ActionCall:
+    """Return the provider call that acknowledges or resolves what the trigger opened."""
+    action = ACTION_BY_STATE[new_state]
+    if trigger.required_connection.provider == "pagerduty":  # the key works with only a routing key, unlike the ID
+        return ActionCall(action, {"key": f"{PAGERDUTY_KEY_PREFIX}{trigger.pk}"})
+    return ActionCall(action, {"incident": trigger.external_reference})

@@ -1,0 +1,85 @@
+"""Hands an incident's pages to the new team when the incident moves to another environment."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models.functions import Now
+
+from apps.accounts.models import Person
+from apps.communications.models import Page, PageLevel, PageState
+from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
+from apps.communications.notifications.personal_messages import URGENT_SEVERITIES, is_urgent
+from apps.communications.paging import lifecycle, recipients
+from apps.core.clock import database_now
+from apps.core.task_isolation import process_each
+from apps.incidents.events import MOVED
+from apps.incidents.models import Incident
+from apps.incidents.scope import get_environment_ids
+from apps.timeline.models import Event
+
+
+def get_moved_incidents() -> QuerySet[Incident]:
+    """Return the open incidents with a move that their pages do not reflect yet."""
+    moves = Event.objects.filter(incident=OuterRef("pk"), kind=MOVED.name)
+    pages = Page.objects.filter(incident=OuterRef("incident"))
+    earlier_pages = pages.filter(resolved_at=None, routed_at__lt=OuterRef("occurred_at"))
+    later_pages = pages.filter(routed_at__gte=OuterRef("occurred_at"))
+    has_outdated_page = Exists(moves.filter(Exists(earlier_pages)))
+    has_unpaged_move = Exists(moves.filter(~Exists(later_pages), occurred_at__gt=Now() - SWEEP_WINDOW))
+    return Incident.objects.active().filter(has_outdated_page | (Q(severity__in=URGENT_SEVERITIES) & has_unpaged_move))
+
+
+def transfer_pages() -> int:
+    """Review the pages of the incidents that have moved. Return the number of new pages."""
+    return sum(process_each(get_moved_incidents(), _transfer))
+
+
+@transaction.atomic
+def _transfer(incident: Incident) -> bool:
+    """Resolve the old team's pages, and page the new team unless it already has a page. Return whether it was paged."""
+    incident = lifecycle.lock_incident(incident.pk)
+    if not get_moved_incidents().filter(pk=incident.pk).exists():  # another worker was first
+        return False
+
+    affected_ids = get_environment_ids(incident)
+    pages = list(Page.objects.unresolved().filter(incident=incident).order_by("severity", "triggered_at"))
+    new_team_pages = [page for page in pages if _is_with_new_team(page)]
+    old_team_pages = [page for page in pages if page not in new_team_pages and page.environment_id not in affected_ids]
+    unanswered = [page for page in old_team_pages if page.state == PageState.TRIGGERED]
+    for page in old_team_pages:
+        lifecycle.resolve(page)
+    Page.objects.filter(pk__in=[page.pk for page in pages]).update(routed_at=database_now())
+    kept_pages = Page.objects.unresolved().filter(incident=incident)
+    kept_pages.exclude(environment__in=affected_ids).update(environment=incident.environment)
+
+    pagers = recipients.list_pagers(incident.environment)
+    # If no one was paged so far and the new team has no pager, the announcement in its chat is enough.
+    is_chat_enough = not pages and not pagers and CHAT_ROLE in incident.environment.connected_roles
+    needs_first_page = is_urgent(incident) and not new_team_pages and not is_chat_enough
+    if not unanswered and not needs_first_page:
+        return False
+    cause = _build_cause(incident, unanswered or old_team_pages)
+    lifecycle.trigger(lifecycle.build_page(incident, cause), pagers)
+    return True
+
+
+def _is_with_new_team(page: Page) -> bool:
+    """Return whether the page's recipient is also responsible for the incident's new primary environment."""
+    environment = page.incident.environment
+    if pagers := recipients.list_pagers(environment):
+        return page.notifications.filter(connection__in=pagers, page_level=PageLevel.PAGER).exists()
+    people = Person.objects.filter(pk__in=page.notifications.values("person"), active=True)
+    return any(recipients.has_access(person, environment) for person in people)
+
+
+def _build_cause(incident: Incident, replaced_pages: list[Page]) -> lifecycle.PageCause:
+    """Describe the latest move with the first of the pages that it replaces or, without any, with the incident."""
+    move = Event.objects.filter(incident=incident.pk, kind=MOVED.name).latest("occurred_at")
+    cause = lifecycle.PageCause(f"alarm:moved:{move.pk}", incident.severity, incident.title, incident.environment)
+    if not replaced_pages:
+        return cause
+    page = replaced_pages[0]
+    return replace(cause, severity=page.severity, title=page.title, alert=page.alert)

@@ -1,0 +1,42 @@
+"""Asks external pagers what became of the pages that they accepted."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from django.db.models import QuerySet
+from django.db.models.functions import Now
+
+from apps.communications.chat.pagerduty_incidents import observe_trigger
+from apps.communications.models import Notification, Page, PageState
+from apps.communications.notifications import delivery
+from apps.communications.paging import lifecycle
+from apps.core.clock import database_now
+from apps.core.task_isolation import process_each
+from rollback_portal.sdk.contract import ObservedState
+
+POLLING_WINDOW = timedelta(days=1)
+INCIDENT_CREATION_TIMEOUT = timedelta(minutes=5)
+
+
+def get_unanswered_triggers() -> QuerySet[Notification]:
+    """Return the notifications with which a pager accepted a page that is still triggered."""
+    pages = Page.objects.triggered().filter(triggered_at__gt=Now() - POLLING_WINDOW)
+    return Notification.objects.filter(page__in=pages, pager_state=PageState.TRIGGERED, state="delivered")
+
+
+def poll_pagers() -> None:
+    process_each(get_unanswered_triggers().select_related("connection", "page"), _poll)
+
+
+def _poll(trigger: Notification) -> None:
+    """Record a response at the pager. If it never opened an incident, fail the delivery, so that the page escalates."""
+    assert trigger.page is not None
+    assert trigger.delivered_at is not None
+    pager = trigger.required_connection
+    observation = observe_trigger(trigger)
+    is_missing = observation.state is ObservedState.OTHER
+    if observation.readings.get("status") in (PageState.ACKNOWLEDGED, PageState.RESOLVED):
+        lifecycle.record_external_acknowledgement(trigger.page, pager)
+    elif is_missing and database_now() - trigger.delivered_at > INCIDENT_CREATION_TIMEOUT:
+        delivery.mark_lost(trigger, f"{pager.name} accepted the page, but has no incident for it.")

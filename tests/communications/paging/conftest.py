@@ -1,0 +1,21 @@
+"""Paging fixtures."""
+
+import pytest
+
+from tests.communications.support.paging import Team
+from tests.providers.factories import ConnectionFactory
+
+
+@pytest.fixture
+def team(transactional_db, environment, chat):
+    """A team whose only channel is the portal's email."""
+    environment.connections.all().delete()
+    return Team.create(environment)
+
+
+@pytest.fixture
+def pagerduty(environment, provider_simulators):
+    provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
+    return ConnectionFactory(
+        organisation=environment.organisation, simulators=provider_simulators, provider="pagerduty"
+    )
