@@ -57,8 +57,14 @@ class PageElement:
 
 def parse_printed_playbook(markdown: str) -> list[PageElement]:
     """Return the elements of a printed playbook, without its title and embedded YAML."""
-    nodes = parse_markdown(markdown.partition("\n<details>")[0])
-    return list(_iter_elements(nodes, has_sections=True))
+    # The footer is the last match. Earlier ones are the author's text, which is indented in the embedded YAML.
+    body = markdown.rsplit("\n<details>", maxsplit=1)[0]
+    return parse_document(body)
+
+
+def parse_document(markdown: str) -> list[PageElement]:
+    """Return the elements of a whole document, without its title."""
+    return list(_iter_elements(parse_markdown(markdown), has_sections=True))
 
 
 def parse_instructions(markdown: str) -> list[PageElement]:
