@@ -13,11 +13,12 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
+from apps.accounts.visibility import get_internal_visibility
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api.schemas import IncidentParticipant
-from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.scope import build_run_filter
 
 router = Router(tags=["checklists"])
@@ -114,7 +115,8 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     run_filter = build_run_filter(incident, "rollback_id")
-    checklists = Checklist.objects.filter(run_filter, incident=incident).prefetch_related("items__completions__person")
+    incident_filter = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
+    checklists = Checklist.objects.filter(run_filter, incident_filter).prefetch_related("items__completions__person")
     return rest_api.paginate(request, checklists, order="id", render=ChecklistResponse.from_model)
 
 

@@ -9,6 +9,7 @@ from apps.accounts.scopes import get_scope
 from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
 from apps.incidents.commitments import FollowUp
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.next_step import DueItem
 from apps.incidents.scope import build_run_filter
@@ -20,7 +21,6 @@ MAX_OPEN_ITEMS = 10
 def list_open_items(organisation_id: UUID) -> list[DueItem]:
     """Return the open items that have a due time, earliest first."""
     items = Item.objects.filter(organisation_id=organisation_id, state="open", due_at__isnull=False)
-    items = items.filter(checklist__incident__merged_into=None)
     earliest_items = items.select_related("checklist__incident", "owner").order_by("due_at")[:MAX_OPEN_ITEMS]
     return [
         DueItem(
@@ -38,7 +38,8 @@ def list_open_items(organisation_id: UUID) -> list[DueItem]:
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     """Yield an incident's checklist items that have a due time, with completion time and evidence."""
     is_run_visible = build_run_filter(incident, "checklist__rollback_id")
-    queryset = Item.objects.filter(is_run_visible, checklist__incident=incident, due_at__isnull=False)
+    incident_filter = build_incident_filter(incident.pk, "checklist__incident", visibility=incident.viewer_visibility)
+    queryset = Item.objects.filter(is_run_visible, incident_filter, due_at__isnull=False)
     items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("completions__person"))
     closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:

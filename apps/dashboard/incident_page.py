@@ -7,10 +7,12 @@ from collections import defaultdict
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.checklists.models import Checklist
 from apps.communications.paging.status import list_unacknowledged
 from apps.dashboard.situation import build_situation
 from apps.incidents import scope
 from apps.incidents.commitments import list_open_follow_ups
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header
 from apps.incidents.page.timeline import get_latest_entries
@@ -30,7 +32,8 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
         group_members=[run for run in runs if run.group_id],
     )
     situation = build_situation(incident, person)
-    visible_checklists = incident.checklists.filter(scope.build_run_filter(incident, "rollback_id"))
+    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
+    visible_checklists = Checklist.objects.filter(incident_filter, scope.build_run_filter(incident, "rollback_id"))
     checklists = list(visible_checklists.prefetch_related("items__completions__person"))
     # Follow-ups that are checklist items are shown and counted with their checklist.
     follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]

@@ -9,13 +9,14 @@ from datetime import datetime
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.requests.acknowledgements import get_pending_for_incident, list_person_names
+from apps.approvals.requests.acknowledgements import list_person_names
 from apps.communications.updates.posting import get_stakeholder_reminder
 from apps.dashboard.next_step import get_next_step
 from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.deployments.targets.candidates import Suspect, Target
 from apps.incidents.affected import AffectedNames, get_affected_names
+from apps.incidents.commitments import get_acknowledgements
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
 from apps.incidents.health import Health, format_percent
 from apps.incidents.models import Incident
@@ -105,7 +106,7 @@ def build_situation(incident: Incident, person: Person | None = None, now: datet
         chart=build_chart(incident, suspect, now),
         next=get_next_step(incident, person, rollback_target),
         forecast=get_forecast(incident) or RecoveryForecast(),
-        unacknowledged_names=list_person_names(get_pending_for_incident(incident.pk)),
+        unacknowledged_names=list_person_names(get_acknowledgements(incident).filter(acknowledged_at=None)),
         reminders=_list_reminders(incident),
         affected=get_affected_names(incident),
         window=find_window(suspect),

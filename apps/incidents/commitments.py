@@ -11,9 +11,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from zlib import crc32
 
+from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.approvals.models import PendingAcknowledgement
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 
 
@@ -63,10 +65,16 @@ def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
     return [follow_up for follow_up in list_follow_ups(incident) if follow_up.completed_at is None]
 
 
+def get_acknowledgements(incident: Incident) -> QuerySet[PendingAcknowledgement]:
+    """Return the acknowledgements, given or pending, of active users for the incident and its visible duplicates."""
+    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
+    acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, person__active=True)
+    return acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
+
+
 def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
     """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
-    acknowledgements = PendingAcknowledgement.objects.filter(incident=incident, person__active=True)
-    for acknowledgement in acknowledgements.select_related("person", "approval_request"):
+    for acknowledgement in get_acknowledgements(incident):
         name = acknowledgement.person.name
         acknowledged_at = acknowledgement.acknowledged_at
         yield FollowUp(

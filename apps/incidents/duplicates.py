@@ -1,5 +1,8 @@
 """Reads merged incidents: leads from a duplicate to its survivor, and lists a survivor's duplicates.
 
+A duplicate keeps its rows, so `incident.rollbacks` and the like are incomplete after a merge. To read an incident's
+history, filter with `build_incident_filter`. To report on many incidents, group by `select_survivor_field`.
+
 A merge grants no access. A duplicate's history is shown only to those who may see the duplicate, and its links lead to
 the survivor only for those who may see the survivor.
 """
@@ -9,12 +12,13 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models import Q, QuerySet
+from django.db.models import OuterRef, Q, QuerySet
+from django.db.models.functions import Coalesce
 from django.http import HttpRequest
 
 from apps.accounts.actors import Actor
 from apps.accounts.rest_api.references import get_or_404, get_viewer
-from apps.accounts.visibility import Visibility, filter_by_visibility, get_visibility
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility, get_visibility
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError
 from apps.incidents.models import Incident
@@ -33,9 +37,27 @@ def list_duplicates(incident_id: UUID, visibility: Visibility) -> list[Incident]
     return list(filter_by_visibility(Incident.objects.filter(merged_into=incident_id), visibility).order_by("number"))
 
 
-def build_incident_filter(incident_id: UUID, field: str = "incident") -> Q:
-    """Return a filter for rows that belong to the incident or to one of its duplicates."""
-    return Q(**{f"{field}__in": Incident.objects.filter(Q(pk=incident_id) | Q(merged_into=incident_id)).values("pk")})
+def get_with_duplicates(incident_id: UUID | OuterRef, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Incident]:
+    """Return the incident and everything that was merged into it, limited to `visibility`."""
+    incidents = Incident.objects.filter(Q(pk=incident_id) | Q(merged_into=incident_id))
+    return filter_by_visibility(incidents, visibility)
+
+
+def build_incident_filter(
+    incident_id: UUID | OuterRef, field: str = "incident", *, visibility: Visibility = FULL_VISIBILITY
+) -> Q:
+    """Return a filter for rows that belong to the incident or to one of its duplicates.
+
+    Pass the viewer's `visibility` unless access to the rows is checked separately.
+    """
+    if isinstance(incident_id, OuterRef):
+        incident_id = OuterRef(incident_id)  # the filter adds a level of subquery
+    return Q(**{f"{field}__in": get_with_duplicates(incident_id, visibility).values("pk")})
+
+
+def select_survivor_field(name: str) -> Coalesce:
+    """Select a non-null field of a row's incident or, if that was merged, of its survivor."""
+    return Coalesce(f"incident__merged_into__{name}", f"incident__{name}")
 
 
 def follow_merge(incident: Incident, viewer: Actor) -> Incident:

@@ -31,6 +31,7 @@ from django.db.models.functions import Coalesce, Least, TruncMonth
 
 from apps.accounts.visibility import filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
+from apps.incidents.duplicates import build_incident_filter, select_survivor_field
 from apps.incidents.models import Incident
 from apps.metrics.definitions import (
     AFFECTED_USERS,
@@ -87,18 +88,19 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     """Return the selected incidents with their durations. An incident's playbook is that of its first rollback."""
     playbook_slugs = (
         _get_approved_rollbacks()
-        .filter(incident=OuterRef("pk"))
+        .filter(build_incident_filter(OuterRef("pk")))
         .order_by("approved_at")
         .values("revision__playbook__slug")
     )
     # An incident that was entered after it ended counts in the month in which it ended, and has no detection time.
-    was_declared_while_open = Q(counted_at=F("declared_at"))
+    first_declared_at = Least("declared_at", _select_first_duplicate_declaration("pk"))
+    was_declared_while_open = Q(resolved_at=None) | Q(resolved_at__gte=first_declared_at)
     incidents: QuerySet[Any] = (
         Incident.objects.unmerged()
         .filter(organisation=selection.organisation)
         .alias(
             counted_at=Least("declared_at", "resolved_at"),
-            time_to_detect=Case(When(was_declared_while_open, then=F("declared_at") - F("started_at"))),
+            time_to_detect=Case(When(was_declared_while_open, then=first_declared_at - F("started_at"))),
             time_to_close=F("resolved_at") - F("started_at"),
         )
     )
@@ -106,7 +108,7 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     if selection.incident:
         incidents = incidents.filter(pk=selection.incident)
     else:
-        incidents = _filter_by_selection(incidents, selection, "counted_at")
+        incidents = _filter_by_selection(incidents, selection)
     incidents = incidents.alias(playbook=Subquery(playbook_slugs[:1]))
     if selection.severity:
         incidents = incidents.filter(severity=selection.severity)
@@ -115,15 +117,23 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     return incidents
 
 
+def _select_first_duplicate_declaration(survivor_field: str) -> Subquery:
+    """Select when the outer incident's earliest duplicate was declared, or NULL if it has none."""
+    duplicates = Incident.objects.filter(merged_into=OuterRef(survivor_field))
+    return Subquery(duplicates.order_by("declared_at").values("declared_at")[:1])
+
+
 def _has_earlier_run() -> Exists:
     """Return whether another run of the outer run's incident was approved first.
 
-    The outer query must alias `decided_at` to the approval time of its run, or of that run's group.
+    The outer query must alias `survivor_id`, and `decided_at` to the approval time of its run, or of that run's group.
     """
     # Comparing the group's approval time excludes the outer run's own group.
     is_ungrouped_or_in_earlier_group = Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at"))
     earlier_runs = _get_approved_rollbacks().filter(
-        is_ungrouped_or_in_earlier_group, incident=OuterRef("incident"), approved_at__lt=OuterRef("decided_at")
+        is_ungrouped_or_in_earlier_group,
+        build_incident_filter(OuterRef("survivor_id")),
+        approved_at__lt=OuterRef("decided_at"),
     )
     return Exists(earlier_runs)
 
@@ -141,15 +151,21 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
     """Return the selected approved runs. Each counts in the month in which its incident was declared.
 
     A coordinated rollback is a group of runs. Each of them takes its times and outcome from the group, and callers
-    must count the group once.
+    must count the group once. A run of a merged duplicate counts as a run of the survivor.
     """
     ended_at = Case(When(group=None, then="finished_at"), default="group__finished_at")
-    runs: QuerySet[Rollback] = (
+    first_declared_at = Least("counted_at", _select_first_duplicate_declaration("survivor_id"))
+    runs: QuerySet[Any] = (
         _get_approved_rollbacks()
         .filter(organisation=selection.organisation)
         .alias(decided_at=Coalesce("group__approved_at", "approved_at"), outcome=Coalesce("group__state", "state"))
         .alias(
-            time_to_decide=F("decided_at") - F("incident__declared_at"),
+            survivor_id=select_survivor_field("id"),
+            severity=select_survivor_field("severity"),
+            counted_at=select_survivor_field("declared_at"),
+        )
+        .alias(
+            time_to_decide=F("decided_at") - first_declared_at,
             time_to_recover=ended_at - F("decided_at"),
             has_earlier_run=_has_earlier_run(),
             follow_up_failed=_has_failed_follow_up(),
@@ -157,11 +173,11 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
     )
 
     if selection.incident:
-        runs = runs.filter(incident=selection.incident)
+        runs = runs.filter(build_incident_filter(selection.incident))
     else:
-        runs = _filter_by_selection(runs, selection, "incident__declared_at")
+        runs = _filter_by_selection(runs, selection)
     if selection.severity:
-        runs = runs.filter(incident__severity=selection.severity)
+        runs = runs.filter(severity=selection.severity)
     if selection.playbook:
         runs = runs.filter(revision__playbook__slug=selection.playbook)
     return runs
@@ -252,7 +268,9 @@ def select_cases(selection: Selection, metric: Metric, missed_target: float | No
         rows = _alias_data_loss(rows)  # this metric's filter refers to the alias
     if source.get_rows is select_runs:  # the runs of a group are one rollback, so list only the first
         earlier_members = select_runs(selection).filter(group=OuterRef("group"), number__lt=OuterRef("number"))
-        rows = rows.filter(Q(group=None) | ~Exists(earlier_members)).select_related("incident__service", "group")
+        rows = rows.filter(Q(group=None) | ~Exists(earlier_members)).select_related(
+            "incident__service", "incident__merged_into__service", "group"
+        )
     else:
         rows = rows.select_related("service")
 
@@ -291,10 +309,9 @@ def _get_approved_rollbacks() -> QuerySet[Rollback]:
     return Rollback.objects.filter(kind="rollback", approved_at__isnull=False)
 
 
-def _filter_by_selection(rows: QuerySet[Row], selection: Selection, date_field: str) -> QuerySet[Row]:
+def _filter_by_selection(rows: QuerySet[Row], selection: Selection) -> QuerySet[Row]:
     start, end = selection.bounds
-    period_lookups = {f"{date_field}__gte": start, f"{date_field}__lt": end}
-    rows = filter_by_visibility(rows, selection.visibility).filter(**period_lookups)
+    rows = filter_by_visibility(rows, selection.visibility).filter(Q(counted_at__gte=start, counted_at__lt=end))
     if selection.service:
         rows = rows.filter(service__slug__or_former=selection.service)
     is_non_production = non_production_filter("environment__")
@@ -306,9 +323,9 @@ def _filter_by_selection(rows: QuerySet[Row], selection: Selection, date_field: 
 def _get_group_expression(selection: Selection, grouping: str, *, is_incident: bool) -> F | TruncMonth:
     """Return the query expression that groups incident or rollback rows by `grouping`."""
     expressions: dict[str, F | TruncMonth] = {
-        MONTH: TruncMonth("counted_at" if is_incident else "incident__declared_at", tzinfo=selection.zone),
+        MONTH: TruncMonth("counted_at", tzinfo=selection.zone),
         SERVICE: F("service__slug"),
-        SEVERITY: F("severity" if is_incident else "incident__severity"),
+        SEVERITY: F("severity"),
         PLAYBOOK: F("playbook" if is_incident else "revision__playbook__slug"),
     }
     return expressions[grouping]

@@ -14,7 +14,7 @@ from statistics import median
 from uuid import UUID
 
 from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When
-from django.db.models.functions import Coalesce, Least
+from django.db.models.functions import Least
 from django.utils import timezone
 
 from apps.accounts.visibility import filter_by_visibility
@@ -22,7 +22,9 @@ from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.production.live_release import MAX_CLOCK_SKEW
 from apps.deployments.releases.verdicts import filter_service_wide_rollbacks
+from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.models import Incident
+from apps.incidents.release_evidence import get_causes
 from apps.metrics.definitions import TIME_TO_ROLLBACK
 from apps.metrics.report import to_number
 from apps.metrics.selection import Selection
@@ -188,24 +190,24 @@ def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failur
     # A run rolls back from the deployment `previous` to `target`. It has started once it has called a provider.
     started_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
     runs = started_runs.exclude(target__release=F("previous__release"))  # skip runs that kept the same release
-    surviving_incident = Coalesce("incident__merged_into", "incident")
+    surviving_incident = select_survivor_field("id")
     run_rows = list(runs.values_list("previous__release", surviving_incident, "state", "finished_at"))
     run_incident_ids = {incident_id for _, incident_id, _, _ in run_rows}
 
     # The real incidents that blame one of the deployments (the suspect), or that led to one of those runs.
     incidents = (
-        Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in=run_incident_ids))
-        .filter(merged_into=None, drill=None)
-        .exclude(detection__confirmed=False)  # false alarms
+        get_causes()
+        .filter(Q(suspect__in=deployments) | Q(pk__in=run_incident_ids))
         .annotate(suspect_release_id=F("suspect__release"))
-        .only("started_at", "resolved_at")
+        .select_related("merged_into")
+        .only("started_at", "resolved_at", "merged_into__started_at", "merged_into__resolved_at")
         .in_bulk()
     )
 
     failures: dict[UUID, Failure] = defaultdict(Failure)
     for incident in incidents.values():
         if incident.suspect_release_id:
-            failures[incident.suspect_release_id].incidents.append(incident)
+            failures[incident.suspect_release_id].incidents.append(incident.merged_into or incident)
     for release_id, incident_id, state, finished_at in run_rows:
         if incident_id in incidents:  # otherwise it was, for example, a drill or a false alarm
             failures[release_id].incidents.append(incidents[incident_id])

@@ -52,13 +52,21 @@ def _get_case_url(row: Incident | Rollback) -> str:
     return reverse("rollbacks:detail", args=[row.pk])
 
 
+def _get_case_incident(run: Rollback) -> Incident:
+    """Return the run's incident, or its survivor if that has the same environment and therefore the same readers."""
+    survivor = run.incident.merged_into
+    if survivor and survivor.environment_id == run.incident.environment_id:
+        return survivor
+    return run.incident
+
+
 def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
     """Convert an incident or rollback into one sample of a metric.
 
     `aggregation.select_cases` annotates the row with `good` for a ratio, or with the measured value as `took`.
     """
     run = row if isinstance(row, Rollback) else None
-    incident = run.incident if run else row
+    incident = _get_case_incident(run) if run else row
     url = _get_case_url(row)
 
     minutes = None

@@ -8,11 +8,13 @@ from datetime import date, timedelta
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.rules.slots import join_names
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.metrics.aggregation import MONTH, OVERALL, GroupKey, MetricStats, aggregate_metrics
 from apps.metrics.definitions import METRICS, Metric
 from apps.metrics.metric_targets import MetricTarget, get_effective_targets
 from apps.metrics.selection import Selection
+from apps.rollbacks.models import Rollback
 
 MET, NEAR, MISSED, NO_DATA = "met", "near", "missed", "nothing"
 
@@ -159,7 +161,8 @@ def build_report(selection: Selection, grouping: str = MONTH) -> Report:
 def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     """Return one incident's metrics, compared with the targets of the playbook that was used. Four queries."""
     day = incident.declared_at.date()
-    run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
+    runs = Rollback.objects.filter(build_incident_filter(incident.pk))
+    run = runs.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
     playbook_slug = run.revision.playbook.slug if run else ""
     selection = Selection(incident.organisation, FULL_VISIBILITY, since=day, until=day, incident=incident.pk)
     stats_by_group = aggregate_metrics(selection)[OVERALL]

@@ -90,14 +90,20 @@ def test_rollback_outside_the_portal_fails_only_the_live_release(environment, hi
     assert measure(environment) == (0.75, 33.3, 120)
 
 
-def test_merged_duplicates_and_false_positives_are_not_failures(regions, history):
-    original, duplicate, false_positive = (history.incident(may(10, 1), lasted=20) for _ in range(3))
+def test_cause_of_a_duplicate_fails_until_the_survivor_is_resolved(regions, history):
+    survivor = history.incident(may(10, 1), lasted=20)
+    duplicate = history.incident(may(10, 1), lasted=5)
+    Incident.objects.filter(pk=duplicate.pk).update(
+        suspect=regions[0].deployments.get(version="v3"), merged_into=survivor, merged_at=may(11), closed_at=may(11)
+    )
+    assert measure(regions[0]) == (0.5, 50, 20)
+
+
+def test_false_positives_are_not_failures(regions, history):
+    original, false_positive = (history.incident(may(10, 1), lasted=20) for _ in range(2))
     v2, v3 = (regions[0].deployments.get(version=version) for version in ("v2", "v3"))
     Incident.objects.filter(pk=original.pk).update(suspect=v3)
-    Incident.objects.filter(pk=duplicate.pk).update(
-        suspect=v2, merged_into=original, merged_at=may(11), closed_at=may(11)
-    )
-    Incident.objects.filter(pk=false_positive.pk).update(suspect=v2)
+    Incident.objects.filter(pk=false_positive.pk).update(suspect=v2, detected=True)
     IncidentDetection.objects.create(
         organisation=v2.organisation, incident=false_positive, description="Alert", severity="P1", confirmed=False
     )

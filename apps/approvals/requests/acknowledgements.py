@@ -114,14 +114,6 @@ def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: UUID | 
     return get_or_404(PendingAcknowledgement, request, pk=pk)
 
 
-def get_pending_for_incident(incident_id: UUID) -> QuerySet[PendingAcknowledgement]:
-    """Return the incident's pending acknowledgements from active people."""
-    pending_acknowledgements = PendingAcknowledgement.objects.filter(
-        incident_id=incident_id, acknowledged_at=None, person__active=True
-    )
-    return pending_acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
-
-
 def list_person_names(acknowledgements: Iterable[PendingAcknowledgement]) -> list[str]:
     """Return the names of the people concerned, each person once."""
     names_by_person = {acknowledgement.person_id: acknowledgement.person.name for acknowledgement in acknowledgements}

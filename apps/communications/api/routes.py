@@ -10,13 +10,13 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.visibility import filter_visible_to, get_internal_visibility
 from apps.communications.api.schemas import NotificationChannelResponse, NotificationResponse, NotificationRuleResponse
 from apps.communications.models import Notification, Route, RouteTiming
 from apps.communications.notifications import routes
 from apps.communications.notifications.channels import get_channel_inventory
 from apps.deployments.models import Service
-from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Client
 from apps.providers.models import Connection
 from apps.timeline.models import Visibility
@@ -97,7 +97,8 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
     """Oldest first."""
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    notifications = Notification.objects.filter(incident=incident).select_related(
+    incident_filter = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
+    notifications = Notification.objects.filter(incident_filter).select_related(
         "connection", "route", "person", "device"
     )
     return rest_api.paginate(request, notifications, order="created_at", render=NotificationResponse.from_model)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Annotated
 
+from django.db.models import Q
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
+from apps.accounts.visibility import get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.communications.api.schemas import (
     IncidentSubscriptionResponse,
@@ -25,9 +27,8 @@ from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
 from apps.communications.updates.message_templates import render_template
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
-from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
 from apps.timeline.models import Visibility
 
@@ -65,9 +66,13 @@ class NewUpdate(rest_api.Body):
 def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[StatusUpdateResponse]:
     """Oldest first. Internal updates are included only for callers with internal visibility."""
     incident = get_unmerged_or_404(request, id)
-    updates = Update.objects.filter(incident=incident).select_related("author", "incident")
-    if not can_see_internal(request.actor, incident):
-        updates = updates.exclude(audience=Visibility.INTERNAL)
+    is_visible = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
+    has_internal_access = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
+    is_external = ~Q(audience=Visibility.INTERNAL)
+    # A duplicate's resolution would wrongly suggest that this incident is resolved.
+    is_duplicate_resolution = Q(phase=IncidentState.RESOLVED) & ~Q(incident=incident)
+    updates = Update.objects.filter(is_visible, is_external | has_internal_access).exclude(is_duplicate_resolution)
+    updates = updates.select_related("author", "incident")
     return rest_api.paginate(request, updates, order="id", render=StatusUpdateResponse.from_model)
 
 

@@ -16,6 +16,7 @@ from apps.communications.permissions import may_post_update
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.posting import VISIBLE_AUDIENCES
 from apps.core.exceptions import InvalidInputError
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.environment_status import get_overall_health
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
@@ -71,7 +72,8 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
     facts = [*card.facts, f"Health: {health}"]
     buttons = list(card.buttons)
 
-    rollback = Rollback.objects.visible_to(person).filter(incident=incident).order_by("-proposed_at").first()
+    incident_filter = build_incident_filter(incident.pk, visibility=get_internal_visibility(person))
+    rollback = Rollback.objects.visible_to(person).filter(incident_filter).order_by("-proposed_at").first()
     stage_lines = []
     if rollback and rollback.group:  # part of a coordinated rollback, so describe the whole group
         group = rollback.group

@@ -49,7 +49,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
 
     If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
     """
-    runs = scope.get_runs(incident).select_related("revision", "target", "previous", "requester")
+    runs = scope.get_runs_with_duplicates(incident).select_related("revision", "target", "previous", "requester")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[str, MessageTemplate] = {}
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):

@@ -15,7 +15,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
-from apps.communications.models import Route, Update
+from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import routes as notification_routes
 from apps.communications.notifications.channels import Channel, get_channel_inventory
 from apps.communications.outbox import outbox
@@ -25,6 +25,7 @@ from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, 
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.providers.models import Connection
 
@@ -122,8 +123,9 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     """Show an incident's notifications, and the notification rules (routes) that were not sent its latest update."""
     incident = get_internal_incident(request, pk)
+    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
-    notifications = incident.notifications.exclude(reason__startswith=mailing.REASON_PREFIX)
+    notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=mailing.REASON_PREFIX)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"
     )

@@ -269,6 +269,7 @@ def list_incident_follow_ups(
     """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    incident = scope.for_viewer(incident, get_internal_visibility(request.actor))
     return rest_api.paginate_list(request, list_follow_ups(incident), render=FollowUpResponse.from_follow_up)
 
 

@@ -14,7 +14,7 @@ from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.deployments import lookup
-from apps.incidents.duplicates import get_unmerged_or_404
+from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import commands
@@ -98,7 +98,7 @@ def list_rollback_groups(
         groups = groups.filter(state=listing.state)
     if listing.incident:
         incident = rest_api.resolve_reference(Incident, request, "incident", pk=listing.incident)
-        groups = groups.filter(incident=incident)
+        groups = groups.filter(build_incident_filter(incident.pk))
     return rest_api.paginate(request, groups, order="-proposed_at", render=RollbackGroupSummaryResponse.from_model)
 
 
