@@ -22,10 +22,11 @@ from apps.incidents import scope
 from apps.incidents.api.schemas import IncidentParticipant
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
-from apps.postmortems import evidence, follow_ups, lifecycle
+from apps.postmortems import evidence, follow_ups, lifecycle, staleness
 from apps.postmortems.document import export_markdown
 from apps.postmortems.meeting import build_calendar_response, get_default_start
 from apps.postmortems.models import Postmortem
+from apps.postmortems.permissions import require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS, render_public_document
 from apps.postmortems.states import PostmortemState
 
@@ -37,7 +38,7 @@ class NewPostmortem(rest_api.Body):
 
 
 class NewPostmortemRevision(rest_api.Body):
-    """A new revision of the post-mortem. Omitted fields are unchanged."""
+    """A new revision. Omitted fields are unchanged, except that out-of-date generated text is updated."""
 
     based_on: int = Field(ge=1, le=2**31 - 1, description="Number of the revision that you edited")
     summary: str | None = None
@@ -104,12 +105,15 @@ class PostmortemResponse(rest_api.ResponseSchema):
     written_at: rest_api.PreciseTimestamp
     reviewed_at: rest_api.PreciseTimestamp | None
     published_at: rest_api.PreciseTimestamp | None
-    markdown: str = Field(description="The whole document.")
+    markdown: str = Field(description="The whole document. It is frozen when the revision is reviewed.")
+    out_of_date: bool = Field(description="Whether the incident has changed, so that a new revision is needed.")
+    changes: list[str] = Field(description="What has changed since the revision, oldest first.")
     html_url: str
 
     @classmethod
     def from_model(cls, postmortem: Postmortem) -> Self:
         revision = postmortem.latest_revision
+        changes = staleness.list_changes(postmortem.incident, revision)
         return cls(
             incident=postmortem.incident_id,
             state=PostmortemState(postmortem.state),
@@ -125,6 +129,8 @@ class PostmortemResponse(rest_api.ResponseSchema):
             reviewed_at=postmortem.reviewed_at,
             published_at=postmortem.published_at,
             markdown=export_markdown(postmortem.incident, revision),
+            out_of_date=bool(changes),
+            changes=changes,
             html_url=settings.BASE_URL + postmortem.get_absolute_url(),
         )
 
@@ -133,6 +139,7 @@ class PublicPostmortemResponse(rest_api.ResponseSchema):
     """The redacted version of a post-mortem."""
 
     markdown: str
+    out_of_date: bool = Field(description="Whether the incident has changed since this text was written.")
 
 
 class ActionItemResponse(rest_api.ResponseSchema):
@@ -154,8 +161,8 @@ def get_postmortem(request: Request, id: str) -> PostmortemResponse:
 def create_postmortem(request: Request, id: str, body: NewPostmortem | None = None) -> Status[PostmortemResponse]:
     """The first draft is generated from the incident's timeline. Returns 409 while the incident is unresolved."""
     rest_api.require_scope(request, rest_api.WRITE)
-    postmortem = lifecycle.start(_get_incident(request, id), by=rest_api.require_person(request))
-    return Status(201, PostmortemResponse.from_model(postmortem))
+    lifecycle.start(_get_incident(request, id), by=rest_api.require_person(request))
+    return Status(201, PostmortemResponse.from_model(_get_postmortem(request, id)))
 
 
 @router.post(
@@ -182,7 +189,7 @@ def get_public_postmortem(request: Request, id: str, selection: Query[Postmortem
     """Names of people and clients, and internal details, are redacted. Review the result before sharing it."""
     postmortem = _get_postmortem(request, id)
     markdown = render_public_document(postmortem.incident, postmortem.latest_revision, selection.get_section_names())
-    return PublicPostmortemResponse(markdown=markdown)
+    return PublicPostmortemResponse(markdown=markdown, out_of_date=staleness.is_out_of_date(postmortem))
 
 
 @router.get("/incidents/{id}/postmortem/meeting", summary="Download the meeting invitation (iCalendar)")
@@ -212,7 +219,7 @@ def create_evidence(request: Request, id: str) -> HttpResponse:
 )
 @rest_api.idempotent
 def review_postmortem(request: Request, id: str, body: ReviewedPostmortemRevision) -> Status[PostmortemResponse]:
-    """The reviewer must not be the author of the latest revision."""
+    """The reviewer must not be the author of the latest revision. Returns 409 if it is out of date."""
     rest_api.require_scope(request, rest_api.WRITE)
     postmortem = lifecycle.review(_get_postmortem(request, id), by=rest_api.require_person(request), number=body.number)
     return Status(201, PostmortemResponse.from_model(postmortem))
@@ -223,7 +230,7 @@ def review_postmortem(request: Request, id: str, body: ReviewedPostmortemRevisio
 )
 @rest_api.idempotent
 def publish_postmortem(request: Request, id: str, body: ReviewedPostmortemRevision) -> Status[PostmortemResponse]:
-    """Returns 409 if the post-mortem has not been reviewed."""
+    """Returns 409 if the post-mortem has not been reviewed, or is out of date."""
     rest_api.require_scope(request, rest_api.WRITE)
     postmortem = lifecycle.publish(
         _get_postmortem(request, id), by=rest_api.require_person(request), number=body.number
@@ -247,7 +254,8 @@ def create_task(request: Request, id: str, body: NewActionItem) -> Status[Action
 def _get_incident(request: Request, id: str) -> Incident:
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related().select_related("organisation"))
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    scope.require_full_view(scope.for_viewer(incident, get_internal_visibility(request.actor)))
+    incident = scope.for_viewer(incident, get_internal_visibility(request.actor))
+    require_full_history(incident)
     return incident
 
 

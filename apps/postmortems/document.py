@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from zoneinfo import ZoneInfo
 
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
-from apps.postmortems import timeline_selection
-from apps.postmortems.follow_ups import format_tasks, list_tasks
+from apps.postmortems.follow_ups import format_tasks
+from apps.postmortems.history import IncidentHistory
 from apps.postmortems.html_as_text import escape_html
-from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
+from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
+from apps.postmortems.staleness import list_changes
 from apps.timeline.models import Event
 
 HEADING_DEMOTION = {"#": "##"}  # prefix to add, by a line's first character
 METRICS_TABLE_HEADER = ("| Metric | Actual | Target |", "|---|---|---|")
+OUT_OF_DATE_NOTICE = (
+    "> **Out of date.** The incident has changed since this revision. It needs a new revision and review."
+)
+UNSTORED_METRICS_NOTICE = "The metrics were not stored when this revision was reviewed. These are the current values."
 
 
 def export_markdown(incident: Incident, revision: PostmortemRevision) -> str:
@@ -24,25 +30,44 @@ def export_markdown(incident: Incident, revision: PostmortemRevision) -> str:
     return escape_html(render_document(incident, revision))
 
 
+def export_download(incident: Incident, revision: PostmortemRevision) -> str:
+    """Like `export_markdown`, preceded by a list of what has changed if the revision is out of date."""
+    document = export_markdown(incident, revision)
+    change_lines = [f"> - {_collapse_whitespace(change)}" for change in list_changes(incident, revision)]
+    if not change_lines:
+        return document
+    notice = "\n".join([OUT_OF_DATE_NOTICE, *change_lines])
+    return f"{escape_html(notice)}\n\n{document}"
+
+
 def render_document(incident: Incident, revision: PostmortemRevision) -> str:
-    """Render a revision with its timeline, and the incident's current metrics and action items."""
-    parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(incident.title)}"]
+    """Render a revision with its timeline, metrics and action items: as reviewed or, for a draft, as they are now."""
+    history = IncidentHistory(incident, revision.find_review_event())
+    snapshot = ReviewSnapshot.objects.filter(revision=revision).first()
+    zone = ZoneInfo(snapshot.time_zone) if snapshot else get_organisation_time_zone(incident.organisation)
+    parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(history.get_title())}"]
     for name, title in SECTION_TITLES.items():
         if text := getattr(revision, name):
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
-    if events := timeline_selection.get_selected(incident, revision.event_seqs):
-        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
-    metric_rows = [_format_metric_row(metric) for metric in get_incident_metrics(incident)]
-    metrics_table = "\n".join([*METRICS_TABLE_HEADER, *metric_rows])
-    parts.append(f"## Metrics\n\n{metrics_table}")
-    if tasks := format_tasks(list_tasks(incident)):
+    if events := history.build_timeline(history.events.filter(seq__in=revision.event_seqs)):
+        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(events, zone)))
+    parts.append("## Metrics")
+    if history.review and not snapshot:
+        parts.append(UNSTORED_METRICS_NOTICE)
+    parts.append(snapshot.metrics_table if snapshot else render_metrics_table(incident))
+    if tasks := format_tasks(history):
         parts.append("## Action items\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
 
 
-def _iter_timeline_lines(incident: Incident, events: list[Event]) -> Iterator[str]:
+def render_metrics_table(incident: Incident) -> str:
+    """Render the incident's current metrics and targets as a Markdown table."""
+    rows = [_format_metric_row(metric) for metric in get_incident_metrics(incident)]
+    return "\n".join([*METRICS_TABLE_HEADER, *rows])
+
+
+def _iter_timeline_lines(events: list[Event], zone: ZoneInfo) -> Iterator[str]:
     """Yield a line per event, including the date whenever it changes."""
-    zone = get_organisation_time_zone(incident.organisation)
     previous_date = None
     for event in events:
         local_time = timezone.localtime(event.occurred_at, zone)

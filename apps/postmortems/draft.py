@@ -8,13 +8,17 @@ from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.updates.fact_check import list_data_losses
+from apps.deployments.models import Deployment
 from apps.deployments.releases.redeployment import list_root_causes
 from apps.deployments.targets.suspects import describe_changes
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.scope import describe_environments
+from apps.incidents.release_evidence import get_causes
+from apps.incidents.scope import describe_environments, get_runs_with_duplicates
 from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
 from apps.rollbacks.commits.code_changes import get_code_changes
+from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.durations import format_duration
 
@@ -29,7 +33,7 @@ def build_initial_content(incident: Incident) -> dict[str, object]:
         "went_well": _format_bullets([_format_metric(metric) for metric in metrics if metric.state != MISSED]),
         "went_badly": _format_bullets([_format_metric(metric) for metric in metrics if metric.state == MISSED]),
         # "chosen" is the field name for the events in the timeline.
-        "chosen": timeline_selection.select_key_events(timeline_selection.list_candidates(incident)),
+        "chosen": sorted(timeline_selection.select_key_events(timeline_selection.list_candidates(incident))),
     }
 
 
@@ -51,13 +55,15 @@ def _draft_summary(incident: Incident) -> str:
 def _describe_rollbacks(incident: Incident, zone: tzinfo) -> list[str]:
     """Describe each successful standalone run, then each coordinated rollback that started and has finished."""
     lines = []
-    successful_runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False, group=None)
+    runs = get_runs_with_duplicates(incident)
+    successful_runs = runs.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False, group=None)
     for run in successful_runs.select_related("approval_request").order_by("finished_at"):
         finished_at = timezone.localtime(run.finished_at, zone)
         lines.append(f"{run.approval_request.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
 
     # A group that is still at stage 0 never started.
-    finished_groups = incident.rollback_groups.filter(finished_at__isnull=False, current_stage__gt=0)
+    groups = RollbackGroup.objects.filter(build_incident_filter(incident.pk))
+    finished_groups = groups.filter(finished_at__isnull=False, current_stage__gt=0)
     for group in finished_groups.select_related("joint_approval").order_by("finished_at"):
         outcome = "completed" if group.state == RollbackState.SUCCEEDED else group.get_state_display().lower()
         finished_at = timezone.localtime(group.finished_at, zone)
@@ -76,26 +82,38 @@ def _draft_impact(incident: Incident) -> str:
 
 def list_reported_causes(incident: Incident) -> list[str]:
     """Return the root causes that were submitted with redeployment requests, oldest first."""
-    reports = list_root_causes(incident.rollbacks.values_list("pk", flat=True))
+    reports = list_root_causes(get_runs_with_duplicates(incident).values_list("pk", flat=True))
     return list(dict.fromkeys(f"{report['root_cause']}\n\nFix and testing: {report['evidence']}" for report in reports))
 
 
 def _draft_causes(incident: Incident) -> str:
-    """List the suspected release, the reported root causes and the code changes that were rolled back."""
-    paragraphs = list_reported_causes(incident)
-    if suspect := incident.suspect:
+    """List the suspected releases, the reported root causes and the code changes that were rolled back."""
+    paragraphs = []
+    for suspect in _list_suspects(incident):
         changes = describe_changes(suspect)
         author_suffix = f" by {suspect.author}" if suspect.author else ""
         changes_suffix = f" ({changes})" if changes else ""
         summary = suspect.summary or "no summary"
-        paragraphs.insert(0, f"Release {suspect.version}{author_suffix}: {summary}{changes_suffix}.")
+        paragraphs.append(f"Release {suspect.version}{author_suffix}: {summary}{changes_suffix}.")
+    paragraphs += list_reported_causes(incident)
     paragraphs += _list_code_changes(incident)
     return "\n\n".join(paragraphs)
 
 
+def _list_suspects(incident: Incident) -> list[Deployment]:
+    """Return the releases blamed for the incident or, unless they were withdrawn since, for its duplicates."""
+    duplicates = get_causes().filter(merged_into=incident).select_related("suspect").order_by("number")
+    suspects = [source.suspect for source in (incident, *duplicates) if source.suspect]
+    return list(dict.fromkeys(suspects))
+
+
 def _list_code_changes(incident: Incident) -> list[str]:
     """Summarise the commits that the incident's successful rollbacks removed, where they are known."""
-    runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, kind="rollback").order_by("finished_at")
+    runs = (
+        get_runs_with_duplicates(incident)
+        .filter(state=RollbackState.SUCCEEDED, kind="rollback")
+        .order_by("finished_at")
+    )
     all_changes = (get_code_changes(run) for run in runs.select_related("previous", "target", "plan"))
     summaries = [changes.summary_with_url for changes in all_changes if changes and changes.result]
     return list(dict.fromkeys(summaries))

@@ -11,21 +11,25 @@ from django.utils import timezone
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists.models import ItemCompletion
 from apps.communications.api.updates import as_json as update_as_json
+from apps.communications.models import Update
 from apps.core.clock import format_timestamp
 from apps.incidents.api.schemas import IncidentSummaryResponse
+from apps.incidents.duplicates import build_incident_filter, list_duplicates
 from apps.incidents.models import Attachment, Incident
 from apps.incidents.notes import sanitise_filename
+from apps.incidents.scope import get_runs_with_duplicates
 from apps.metrics.segregation_of_duties.bundle import BundleFile, build_zip_response, iter_rollback_files, to_json_bytes
 from apps.metrics.selection import TimeRange
-from apps.postmortems.document import export_markdown
+from apps.postmortems.document import export_download
+from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
 from apps.timeline.audit import export
-from apps.timeline.models import Event
 from apps.timeline.schemas import AuditEventResponse
 
 README_TEMPLATE = """{organisation} {reference}: {title}
 
 incident.json            current incident details
+duplicates/INC-….json    details of each merged incident, whose records are included in the files below
 timeline.json            all recorded events, including every version of each note
 updates.json             status updates, with audience and time
 ticks.json               checklist results, with notes and evidence
@@ -53,19 +57,25 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
     organisation = incident.organisation
     readme = README_TEMPLATE.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
     # `seq` is the event's position in the audit log's hash chain.
-    events = Event.objects.filter(organisation=organisation).for_incident(incident.pk).filter(seq__isnull=False)
-    updates = incident.updates.select_related("author", "incident").order_by("created_at")
+    events = IncidentHistory(incident).events.filter(seq__isnull=False)
+    updates = (
+        Update.objects.filter(build_incident_filter(incident.pk))
+        .select_related("author", "incident")
+        .order_by("created_at")
+    )
     yield BundleFile("README.txt", [readme.encode()])
     yield _build_json_file("incident.json", IncidentSummaryResponse.from_model(incident))
+    for duplicate in list_duplicates(incident.pk, incident.viewer_visibility):
+        yield _build_json_file(f"duplicates/{duplicate.reference}.json", IncidentSummaryResponse.from_model(duplicate))
     yield _build_json_file("timeline.json", [AuditEventResponse.from_model(event) for event in events])
     yield _build_json_file("updates.json", [update_as_json(update) for update in updates])
     yield _build_json_file("ticks.json", list(_iter_completions(incident)))  # completed checklist items
 
-    for attachment in Attachment.objects.filter(note__incident=incident).order_by("pk"):
+    for attachment in Attachment.objects.filter(build_incident_filter(incident.pk, "note__incident")).order_by("pk"):
         yield BundleFile(f"files/{attachment.pk}-{sanitise_filename(attachment.name)}", [bytes(attachment.content)])
     if postmortem := Postmortem.objects.filter(incident=incident).first():
-        yield BundleFile("postmortem.md", [export_markdown(incident, postmortem.latest_revision).encode()])
-    for run in incident.rollbacks.select_related("plan").order_by("number"):
+        yield BundleFile("postmortem.md", [export_download(incident, postmortem.latest_revision).encode()])
+    for run in get_runs_with_duplicates(incident).select_related("plan").order_by("number"):
         yield from iter_rollback_files(run)
 
     start, end = _get_audit_period(incident)
@@ -78,9 +88,8 @@ def _build_json_file(name: str, content: object) -> BundleFile:
 
 
 def _iter_completions(incident: Incident) -> Iterator[dict[str, object]]:
-    completions = ItemCompletion.objects.filter(item__checklist__incident=incident).select_related(
-        "person", "item__checklist"
-    )
+    incident_filter = build_incident_filter(incident.pk, "item__checklist__incident")
+    completions = ItemCompletion.objects.filter(incident_filter).select_related("person", "item__checklist")
     for completion in completions.order_by("at"):
         outcome = {"result": completion.result, "note": completion.note, "evidence": completion.evidence}
         location = {"checklist": completion.item.checklist.title, "item": completion.item.text}

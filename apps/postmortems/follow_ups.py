@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date, datetime, time
 
@@ -11,6 +10,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
+from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.communications.models import Notification
@@ -19,6 +19,7 @@ from apps.communications.outbox.outbox import enqueue
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
+from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
 from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
@@ -28,6 +29,12 @@ LEGACY_CHECKLIST_TITLE = "So that it does not happen again"  # matches checklist
 CHECKLIST_TITLES = (CHECKLIST_TITLE, LEGACY_CHECKLIST_TITLE)
 END_OF_DAY = time(23, 59)
 TRACKER_ROLE = "tracker"
+OPENING_KINDS = (checklist_events.ITEM_ADDED.name, checklist_events.ITEM_REOPENED.name)
+CLOSING_KINDS = (
+    checklist_events.ITEM_DONE.name,
+    checklist_events.ITEM_NOT_APPLICABLE.name,
+    checklist_events.ITEM_CLOSED_EXTERNALLY.name,
+)
 
 
 @dataclass(frozen=True)
@@ -106,13 +113,19 @@ def get_issue_key(item: Item) -> str:
     return f"task:{item.pk}"
 
 
-def format_tasks(tasks: Iterable[Task]) -> list[str]:
-    """Return the tasks as Markdown task list items."""
-    return [_format_task(task.item) for task in tasks]
+def format_tasks(history: IncidentHistory) -> list[str]:
+    """Return the action items as Markdown task list items, as they were at the end of `history`."""
+    item_events = history.events.filter(kind__in=[*OPENING_KINDS, *CLOSING_KINDS])
+    last_kinds = dict(item_events.values_list("subject_id", "kind"))
+    lines = []
+    for task in list_tasks(history.incident):
+        if last_kind := last_kinds.get(str(task.item.pk)):
+            lines.append(_format_task(task.item, is_open=last_kind in OPENING_KINDS))
+    return lines
 
 
-def _format_task(item: Item) -> str:
+def _format_task(item: Item, *, is_open: bool) -> str:
     owner_text = f", {item.owner.name}" if item.owner else ""
     due_text = f", due {item.due_at:%d %B %Y}" if item.due_at else ""
-    checkbox = "[ ]" if item.state == "open" else "[x]"
+    checkbox = "[ ]" if is_open else "[x]"
     return f"- {checkbox} {item.text}{owner_text}{due_text}"

@@ -9,14 +9,19 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import clean_text
 from apps.postmortems import events, timeline_selection
+from apps.postmortems.document import render_metrics_table
 from apps.postmortems.draft import build_initial_content
-from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
+from apps.postmortems.history import IncidentHistory
+from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision, ReviewSnapshot
+from apps.postmortems.public_version import build_public_sections
+from apps.postmortems.staleness import is_out_of_date
 from apps.postmortems.states import PostmortemState, transition
 from apps.timeline.audit_log import record_event
 
@@ -31,8 +36,8 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
     Locks the incident. Raises `ApplicationError` if the incident is unresolved.
     """
     may_lead(by, incident).raise_if_denied()
-    locked_incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    raise_if_merged(locked_incident, by)
+    incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
+    raise_if_merged(incident, by)
     if existing := Postmortem.objects.filter(incident=incident).first():
         return existing
     if incident.resolved_at is None:
@@ -40,7 +45,8 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
             "Resolve the incident before starting its post-mortem. Nothing was changed.", state=incident.state
         )
     postmortem = Postmortem.objects.create(organisation_id=incident.organisation_id, incident=incident)
-    _create_revision(postmortem, 1, by, build_initial_content(incident))
+    content = build_initial_content(incident)
+    _create_revision(postmortem, 1, by, content, generated_fields=list(content))
     record_event(events.STARTED, postmortem, by=by, incident=incident)
     return postmortem
 
@@ -49,6 +55,11 @@ def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
     """Explain that the duplicate has a post-mortem, which a merge would make unreachable, or return ""."""
     if not Postmortem.objects.filter(incident=duplicate).exists():
         return ""
+    if Postmortem.objects.filter(incident=survivor).exists():
+        return (
+            f"{duplicate.reference} and {survivor.reference} both have a post-mortem, so they cannot be merged. "
+            "Nothing was changed. Add a note to each that refers to the other."
+        )
     return (
         f"{duplicate.reference} already has a post-mortem. Nothing was changed. Merge {survivor.reference} into "
         f"{duplicate.reference} instead."
@@ -61,6 +72,8 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
 
     `based_on` is the number of the revision that the user edited. Concurrent edits to other fields are kept. If someone
     else changed the same field, nothing is saved and `ApplicationError` is raised with their text in `theirs`.
+
+    An out-of-date postmortem gets a new revision even without edits, and its unedited fields are generated again.
     """
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
@@ -78,10 +91,16 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     conflicts = {name: latest_content[name] for name in changed_fields if latest_content[name] != base_content[name]}
     if conflicts:
         raise _build_edit_conflict(latest, conflicts)
-    if not changed_fields:
+    needs_refresh = is_out_of_date(postmortem)
+    if not changed_fields and not needs_refresh:
         return latest
 
-    revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **user_edits})
+    content = {**latest_content, **user_edits}
+    generated_fields = [name for name in _list_generated_fields(latest) if name not in changed_fields]
+    if needs_refresh:
+        draft = build_initial_content(postmortem.incident)
+        content |= {name: draft[name] for name in generated_fields}
+    revision = _create_revision(postmortem, latest.number + 1, by, content, generated_fields=generated_fields)
     _return_to_draft(postmortem)
     changed_titles = ", ".join(_get_section_title(name).lower() for name in changed_fields)
     record_event(
@@ -90,9 +109,17 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
         by=by,
         incident=postmortem.incident_id,
         number=revision.number,
-        what=changed_titles,
+        what=changed_titles or "incident details",
     )
     return revision
+
+
+def _list_generated_fields(revision: PostmortemRevision) -> list[str]:
+    """Return the content fields that no author has edited."""
+    if revision.generated_fields is not None:
+        return revision.generated_fields
+    first_draft = get_content(revision.postmortem.revisions.get(number=1))
+    return [name for name, value in get_content(revision).items() if value == first_draft[name]]
 
 
 def _build_edit_conflict(latest: PostmortemRevision, their_edits: Mapping[str, object]) -> ApplicationError:
@@ -118,14 +145,16 @@ def _return_to_draft(postmortem: Postmortem) -> None:
 
 @transaction.atomic
 def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
-    """Approve revision `number`. Raises `ForbiddenError` for its author and `ApplicationError` if it is outdated."""
+    """Approve and freeze revision `number`. Raises `ForbiddenError` for its author, or `ApplicationError`."""
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
     latest = postmortem.latest_revision
     if latest.author_id == by.pk:
         raise ForbiddenError("You wrote the latest revision, so another user must review it.")
     _require_latest(latest, number)
+    _require_current_facts(postmortem)
     transition(postmortem, PostmortemState.REVIEWED)
+    _create_snapshot(postmortem.incident, latest)
     postmortem.reviewer = by
     postmortem.reviewed_at = timezone.now()
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at"])
@@ -139,6 +168,7 @@ def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
     _require_latest(postmortem.latest_revision, number)
+    _require_current_facts(postmortem)
     transition(postmortem, PostmortemState.PUBLISHED)
     postmortem.published_at = timezone.now()
     postmortem.save(update_fields=["state", "published_at"])
@@ -146,7 +176,33 @@ def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     return postmortem
 
 
+def _require_current_facts(postmortem: Postmortem) -> None:
+    if is_out_of_date(postmortem):
+        raise ApplicationError(
+            "The incident has changed since this revision. Nothing was changed. Save a new revision and have it "
+            "reviewed.",
+            code="postmortem_out_of_date",
+        )
+    if postmortem.incident.resolved_at is None:
+        raise ApplicationError(
+            "The incident was reopened. Nothing was changed. Resolve it, then save a new revision.",
+            state=postmortem.incident.state,
+        )
+
+
+def _create_snapshot(incident: Incident, revision: PostmortemRevision) -> None:
+    ReviewSnapshot.objects.create(
+        organisation_id=incident.organisation_id,
+        revision=revision,
+        time_zone=get_organisation_time_zone(incident.organisation).key,
+        metrics_table=render_metrics_table(incident),
+        public_sections=build_public_sections(incident, revision),
+    )
+
+
 def _lock(postmortem: Postmortem) -> Postmortem:
+    """Lock and reload the postmortem. Its incident is locked too, so that a concurrent correction has to wait."""
+    Incident.objects.select_for_update(no_key=True).get(pk=postmortem.incident_id)
     queryset = Postmortem.objects.select_for_update(of=("self",)).select_related("incident")
     return queryset.get(pk=postmortem.pk)
 
@@ -178,19 +234,22 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
             f"Select at most {timeline_selection.MAX_EVENTS} events, using valid sequence numbers.",
             field=TIMELINE_FIELD,
         )
-    known_numbers = {event.seq for event in timeline_selection.get_selected(postmortem.incident, numbers)}
+    known_numbers = {event.seq for event in IncidentHistory(postmortem.incident).events.filter(seq__in=numbers)}
     if unknown_numbers := sorted(set(numbers) - known_numbers):
         raise InvalidInputError(f"Event {unknown_numbers[0]} does not belong to this incident.", field=TIMELINE_FIELD)
     return sorted(set(numbers))
 
 
-def _create_revision(postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any]) -> PostmortemRevision:
+def _create_revision(
+    postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any], *, generated_fields: list[str]
+) -> PostmortemRevision:
     return PostmortemRevision.objects.create(
         organisation_id=postmortem.organisation_id,
         postmortem=postmortem,
         number=number,
         author=by,
         event_seqs=content[TIMELINE_FIELD],
+        generated_fields=generated_fields,
         **{name: content[name] for name in SECTION_TITLES},
     )
 

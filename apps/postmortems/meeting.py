@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core import icalendar
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
@@ -31,7 +32,7 @@ def get_default_start(incident: Incident) -> datetime:
 
 def list_participants(incident: Incident) -> list[Person]:
     """Return the active people who acted on the incident."""
-    actor_ids = Event.objects.for_incident(incident.pk).exclude(actor=None).values("actor")
+    actor_ids = Event.objects.filter(build_incident_filter(incident.pk)).exclude(actor=None).values("actor")
     people = Person.objects.filter(organisation_id=incident.organisation_id, active=True, pk__in=actor_ids)
     return list(people.order_by("name"))
 

@@ -7,8 +7,10 @@ from django.db import models
 from django.db.models import Q
 from django.urls import reverse
 
+from apps.postmortems import events
 from apps.postmortems.states import PostmortemState
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+from apps.timeline.models import Event
 
 SECTION_TITLES = {
     "summary": "Summary",
@@ -61,6 +63,8 @@ class PostmortemRevision(OrganisationRow):
     went_well = models.TextField(blank=True)
     went_badly = models.TextField(blank=True)
     event_seqs = ArrayField(models.BigIntegerField(), default=list, db_column="chosen")
+    # The content fields that no author has edited. Null if an earlier version saved the revision.
+    generated_fields = ArrayField(models.TextField(), null=True)
 
     class Meta:
         db_table = "postmortems_wording"
@@ -68,3 +72,20 @@ class PostmortemRevision(OrganisationRow):
             models.UniqueConstraint(fields=["postmortem", "number"], name="one_postmortem_revision_per_number")
         ]
         ordering = ["-number"]
+
+    def find_review_event(self) -> Event | None:
+        """Return the audit event of this revision's review, if it was reviewed."""
+        reviews = Event.objects.for_incident(self.postmortem.incident_id).filter(kind=events.REVIEWED.name)
+        return reviews.filter(details__number=self.number).first()
+
+
+class ReviewSnapshot(OrganisationRow):
+    """The parts of a reviewed revision that cannot be reproduced from the audit log. Immutable.
+
+    It holds no notes and no names of users. Reviews made by earlier versions have no snapshot.
+    """
+
+    revision = TenantOneToOneField(PostmortemRevision, related_name="+")
+    time_zone = models.TextField()
+    metrics_table = models.TextField()
+    public_sections = models.JSONField()  # redacted Markdown by section name

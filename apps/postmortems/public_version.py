@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
+from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.incidents import streams
+from apps.communications.events import UPDATE_POSTED
+from apps.incidents import events as incident_events
 from apps.incidents.models import Client, Incident
+from apps.postmortems.history import IncidentHistory
 from apps.postmortems.html_as_text import escape_html
-from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
-from apps.timeline.models import Event
+from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
+from apps.timeline.models import Visibility
 from apps.timeline.schemas import EventResponse
 
+TITLE_SECTION = "title"  # always included
 TIMELINE_SECTION = "timeline"
 SECTIONS = {**SECTION_TITLES, TIMELINE_SECTION: "Timeline"}
 DEFAULT_SECTIONS = ("summary", "impact", "causes", TIMELINE_SECTION)
@@ -24,6 +29,17 @@ URL_OR_EMAIL_RE = re.compile(r"https?://\S+|(?<![\w.+-])[\w.+-]+@[\w-]+(?:\.[\w-
 REFERENCE_RE = re.compile(r"\b(?:INC|RB)-\d+\b")
 BRACKETED_REFERENCE_RE = re.compile(rf" \({REFERENCE_RE.pattern}\)")
 MIN_NAME_PART_LENGTH = 3  # shorter parts are often ordinary words
+# The events of a duplicate that also describe the survivor, unlike its declaration or resolution.
+INHERITED_KINDS = (UPDATE_POSTED.name, incident_events.RECOVERY_STARTED.name, incident_events.MONITORING_STARTED.name)
+
+
+@dataclass(frozen=True)
+class ConfidentialNames:
+    """The names to redact. `name_parts` are the first and last names of the incident's participants."""
+
+    clients: list[str]
+    people: list[str]
+    name_parts: list[str]
 
 
 def render_public_document(
@@ -33,43 +49,58 @@ def render_public_document(
 
     Redaction is best effort, so the result must be reviewed before it is shared.
     """
+    snapshot = ReviewSnapshot.objects.filter(revision=revision).first()
+    texts = snapshot.public_sections if snapshot else build_public_sections(incident, revision)
     selected = set(sections)
-    texts = {name: getattr(revision, name) for name in SECTION_TITLES if name in selected}
-    if TIMELINE_SECTION in selected:
-        texts[TIMELINE_SECTION] = "\n".join(_build_public_timeline(incident))
-    parts = [f"# {incident.title}"]
-    parts += [f"## {SECTIONS[name]}\n\n{text}" for name, text in texts.items() if text]
-    redacted = _redact(incident, "\n\n".join(parts))
-    return escape_html(redacted) + "\n"
+    parts = [f"# {texts[TITLE_SECTION]}"]
+    parts += [f"## {title}\n\n{texts[name]}" for name, title in SECTIONS.items() if name in selected and texts[name]]
+    return escape_html("\n\n".join(parts)) + "\n"
 
 
-def _build_public_timeline(incident: Incident) -> list[str]:
+def build_public_sections(incident: Incident, revision: PostmortemRevision) -> dict[str, str]:
+    """Return the redacted text of the title and of every section, by section name."""
+    history = IncidentHistory(incident, revision.find_review_event())
+    texts = {name: getattr(revision, name) for name in SECTION_TITLES}
+    texts[TITLE_SECTION] = history.get_title()
+    texts[TIMELINE_SECTION] = "\n".join(_build_public_timeline(history))
+    names = _load_confidential_names(history)
+    return {section: _redact(text, names) for section, text in texts.items()}
+
+
+def _build_public_timeline(history: IncidentHistory) -> list[str]:
     """Return the timeline as external readers saw it during the incident. It contains no names."""
-    zone = get_organisation_time_zone(incident.organisation)
+    zone = get_organisation_time_zone(history.incident.organisation)
+    is_included = Q(incident=history.incident)
+    if history.review is None:  # a review without a snapshot did not cover the events of duplicates
+        is_included |= Q(kind__in=INHERITED_KINDS)
     # Skip correction events: their text is applied to the original event.
-    events = streams.get_visible_events(incident.pk, streams.EXTERNAL).filter(revises=None)
+    events = history.events.filter(is_included, revises=None, seq__isnull=False).exclude(visibility=Visibility.INTERNAL)
     lines = []
-    for event in events:
+    for event in history.build_timeline(events):
         local_time = timezone.localtime(event.occurred_at, zone)
-        text = EventResponse.for_anonymous_reader(streams.apply_corrections(event)).text
+        text = EventResponse.for_anonymous_reader(event).text
         lines.append(f"- **{local_time:%d %B, %H:%M %Z}** {' '.join(text.split())}")
     return lines
 
 
-def _redact(incident: Incident, text: str) -> str:
-    """Replace the names of clients and users, incident and rollback references, URLs and email addresses."""
+def _load_confidential_names(history: IncidentHistory) -> ConfidentialNames:
+    incident = history.incident
     people = list(Person.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
-    actor_names = Event.objects.for_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)
+    actor_names = history.events.exclude(actor=None).values_list("actor_name", flat=True)
     # The incident's participants are also redacted by first or last name alone.
     name_parts = []
     for name in set(actor_names):
         name_parts += [part for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
+    return ConfidentialNames(clients=clients, people=people, name_parts=name_parts)
 
+
+def _redact(text: str, names: ConfidentialNames) -> str:
+    """Replace the names of clients and users, incident and rollback references, URLs and email addresses."""
     text = URL_OR_EMAIL_RE.sub(REDACTED, text)  # first, because replacing a name inside a URL would split the URL
-    text = _replace_names(text, clients, CLIENT_REPLACEMENT)
-    text = _replace_names(text, people, PERSON_REPLACEMENT)
-    text = _replace_names(text, name_parts, PERSON_REPLACEMENT)
+    text = _replace_names(text, names.clients, CLIENT_REPLACEMENT)
+    text = _replace_names(text, names.people, PERSON_REPLACEMENT)
+    text = _replace_names(text, names.name_parts, PERSON_REPLACEMENT)
     text = BRACKETED_REFERENCE_RE.sub("", text)
     return REFERENCE_RE.sub(REDACTED, text)
 

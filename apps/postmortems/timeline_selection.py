@@ -1,4 +1,4 @@
-"""The events in a postmortem's timeline: the candidates, the default selection and the authors' selection."""
+"""The events in a postmortem's timeline: the candidates and the default selection."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from django.db.models.functions import Cast
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.streams import apply_corrections, prefetch_corrections
+from apps.postmortems.history import IncidentHistory
 from apps.rollbacks.models import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
-from apps.timeline.models import Event, EventQuerySet
+from apps.timeline.models import Event
 
 MAX_EVENTS = 300
 # Event kinds that are selected by default; other kinds are optional.
@@ -39,28 +39,15 @@ def list_candidates(incident: Incident) -> list[Event]:
     # A rollback in a coordinated group repeats some of the group's events. List only the group's copy.
     grouped_rollbacks = Rollback.objects.filter(build_incident_filter(incident.pk), group__isnull=False)
     grouped_rollback_ids = grouped_rollbacks.values(subject_id=Cast("pk", CharField()))
+    history = IncidentHistory(incident)
     events = (
-        _get_incident_events(incident)
-        .exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name])
+        history.events.exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name])
         .exclude(kind__startswith="postmortem.")
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
-    return sorted(events.order_by("seq")[:MAX_EVENTS], key=lambda event: event.occurred_at)
+    return history.build_timeline(events[:MAX_EVENTS])
 
 
 def select_key_events(events: Iterable[Event]) -> list[int]:
     """Return the sequence numbers of the events that are selected by default."""
     return [event.seq for event in events if event.seq and event.kind in KEY_EVENT_KINDS]
-
-
-def get_selected(incident: Incident, sequence_numbers: Iterable[int]) -> list[Event]:
-    """Return the given events of the incident by time, with later corrections applied."""
-    events = prefetch_corrections(_get_incident_events(incident).filter(seq__in=list(sequence_numbers)), incident.pk)
-    return sorted(map(apply_corrections, events), key=lambda event: event.occurred_at)
-
-
-def _get_incident_events(incident: Incident) -> EventQuerySet:
-    """Return the incident's events, and those of merged duplicates in the same environment (they share its readers)."""
-    same_environment = Incident.objects.filter(environment=incident.environment_id).values("pk")
-    events = Event.objects.filter(build_incident_filter(incident.pk), organisation_id=incident.organisation_id)
-    return events.filter(incident__in=same_environment).order_by("seq")

@@ -20,11 +20,10 @@ from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundEr
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
-from apps.incidents.scope import require_full_view
 from apps.incidents.views.lookup import get_internal_incident
-from apps.playbooks.printing.elements import parse_printed_playbook
-from apps.postmortems import evidence, follow_ups, lifecycle, timeline_selection
-from apps.postmortems.document import export_markdown, render_document
+from apps.playbooks.printing.elements import parse_document
+from apps.postmortems import evidence, follow_ups, lifecycle, staleness, timeline_selection
+from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, render_document
 from apps.postmortems.draft import list_reported_causes
 from apps.postmortems.forms import (
     MAX_REVISION_NUMBER,
@@ -37,6 +36,7 @@ from apps.postmortems.forms import (
 from apps.postmortems.lifecycle import TIMELINE_FIELD
 from apps.postmortems.meeting import build_calendar_response, get_default_start
 from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
+from apps.postmortems.permissions import require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
 from apps.timeline.entries import parse_int_param
 
@@ -51,9 +51,9 @@ def postmortem_list(request: Request) -> HttpResponse:
         Incident.objects.visible_to(request.person), get_internal_visibility(request.person)
     )
     incidents = incidents.unmerged().filter(resolved_at__isnull=False).select_related("postmortem", "service")
-    return render(
-        request, "postmortems/list.html", {"incidents": paginate_history(request, incidents, order="-declared_at")}
-    )
+    page = paginate_history(request, incidents, order="-declared_at")
+    context = {"incidents": page, "out_of_date_ids": staleness.find_out_of_date(page)}
+    return render(request, "postmortems/list.html", context)
 
 
 @require_GET
@@ -96,6 +96,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         "events": events,
         "strip": build_header_context(incident),  # the incident header
         "missing_causes": missing_causes,
+        "changes": staleness.list_changes(incident, postmortem.latest_revision),
     }
     if form.is_valid():
         cleaned_data = form.cleaned_data
@@ -129,7 +130,7 @@ def _list_missing_causes(incident: Incident, postmortem: Postmortem) -> list[str
 def download_markdown(request: Request, pk: UUID) -> HttpResponse:
     """Download the postmortem as Markdown."""
     incident = _get_incident(request, pk)
-    text = export_markdown(incident, _get_requested_revision(request, _get_postmortem(incident)))
+    text = export_download(incident, _get_requested_revision(request, _get_postmortem(incident)))
     filename = f"postmortem-{incident.reference}.md"
     headers = {"Content-Disposition": f'attachment; filename="{filename}"'}
     return HttpResponse(text, content_type="text/markdown; charset=utf-8", headers=headers)
@@ -141,7 +142,10 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
     incident = _get_incident(request, pk)
     form = PublicVersionForm(request.GET if "sections" in request.GET else None)
     sections = form.cleaned_data["sections"] if form.is_valid() else DEFAULT_SECTIONS
-    text = render_public_document(incident, _get_postmortem(incident).latest_revision, sections)
+    postmortem = _get_postmortem(incident)
+    text = render_public_document(incident, postmortem.latest_revision, sections)
+    if staleness.is_out_of_date(postmortem):
+        text = f"{OUT_OF_DATE_NOTICE}\n\n{text}"  # without the changes, which are internal
     if request.GET.get("format") == "md":
         headers = {"Content-Disposition": 'attachment; filename="what-happened.md"'}
         return HttpResponse(text, content_type="text/markdown; charset=utf-8", headers=headers)
@@ -149,7 +153,7 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
     context = {
         "incident": incident,
         "form": form,
-        "parts": parse_printed_playbook(text),  # reuses the playbook Markdown renderer
+        "parts": parse_document(text),
         "file_url": f"?{query_string}",
     }
     return render(request, "postmortems/public.html", {**context, "strip": build_header_context(incident)})
@@ -221,8 +225,9 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
     return {
         "postmortem": postmortem,
         "revision": revision,
+        "changes": staleness.list_changes(incident, revision),
         "is_old_revision": revision.number != latest.number,
-        "parts": parse_printed_playbook(render_document(incident, revision)),  # reuses the playbook Markdown renderer
+        "parts": parse_document(render_document(incident, revision)),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),
@@ -239,7 +244,7 @@ def _build_task_form(request: Request, incident: Incident, data: QueryDict | Non
 def _get_incident(request: Request, pk: UUID) -> Incident:
     """Return the incident. Its post-mortem covers every environment and run, so the viewer must see them all."""
     incident = get_internal_incident(request, pk)
-    require_full_view(incident)
+    require_full_history(incident)
     return incident
 
 

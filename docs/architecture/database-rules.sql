@@ -1729,6 +1729,9 @@ CREATE CONSTRAINT TRIGGER revision_is_recorded AFTER INSERT OR UPDATE ON playboo
 -- Triggers on postmortems_postmortem, in firing order
 CREATE CONSTRAINT TRIGGER postmortem_is_recorded AFTER INSERT OR UPDATE ON postmortems_postmortem DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_state_change_event();
 
+-- Triggers on postmortems_reviewsnapshot, in firing order
+CREATE TRIGGER review_snapshot_is_immutable BEFORE DELETE OR UPDATE ON postmortems_reviewsnapshot FOR EACH ROW EXECUTE FUNCTION reject_change();
+
 -- Triggers on postmortems_wording, in firing order
 CREATE TRIGGER postmortem_revision_is_immutable BEFORE DELETE OR UPDATE ON postmortems_wording FOR EACH ROW EXECUTE FUNCTION reject_change();
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from datetime import timedelta
+from io import BytesIO
+from zipfile import ZipFile
 
 import pytest
 from django.db import DatabaseError, transaction
@@ -12,11 +14,16 @@ from django.utils import timezone
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant
+from apps.checklists import lifecycle as checklists
+from apps.communications.updates import lifecycle as updates
 from apps.core.exceptions import ApplicationError
-from apps.incidents import events, lifecycle, merging, notes, scope
+from apps.incidents import events, lifecycle, merging, notes, scope, scope_changes
 from apps.incidents.models import Incident, Note
+from apps.postmortems import evidence
+from apps.postmortems import lifecycle as postmortems
 from apps.timeline.audit_log import record_event
 from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -227,3 +234,46 @@ def test_every_api_read_of_a_duplicate_redirects(duplicate, survivor, ian, api_c
     ]
     assert len(paths) > 10
     assert {path: status for path in paths if (status := api.get(path).status_code) != 301} == {}
+
+
+@pytest.mark.django_db(transaction=True)
+def test_postmortem_and_evidence_include_the_rollback_of_a_duplicate(scenario):
+    rollback = scenario.propose(ONLY_HOSTING)
+    scenario.approve(rollback)
+    scenario.run(rollback)
+    notes.add_note(scenario.incident, by=scenario.rae, text="canary", files=[notes.UploadedAttachment("a.txt", b"a")])
+    survivor = merging.merge(scenario.incident, IncidentFactory(environment=scenario.environment), by=scenario.rae)
+    survivor = lifecycle.resolve(survivor, by=scenario.rae, anyway=True)
+
+    revision = postmortems.start(survivor, by=scenario.rae).latest_revision
+    assert rollback.reference in revision.summary
+    archive = ZipFile(BytesIO(evidence.build_response(survivor).content))
+    for metric in ("Time to decide", "Time to recover", "Rollback success rate"):
+        assert re.search(rf"\| {metric} \|[^|]*\d", archive.read("postmortem.md").decode())
+    assert f"changes/{rollback.reference}/plan.json" in archive.namelist()
+    assert any(name.endswith("a.txt") for name in archive.namelist())
+    assert b"canary" in archive.read("timeline.json")
+
+
+@pytest.mark.django_db(transaction=True)
+def test_records_of_a_duplicate_are_shown_only_to_its_readers(duplicate, survivor, ian, api_client_for, browser_for):
+    checklists.add_item(duplicate, "Follow-ups", by=ian, text="canary", due_at=timezone.now())
+    updates.post_update(duplicate, by=ian, audience="internal", text="canary")
+    merging.merge(duplicate, survivor, by=ian)
+    scope_changes.remove_environment(survivor, duplicate.environment, by=ian)
+    postmortems.start(lifecycle.resolve(survivor, by=ian), by=ian)
+
+    for person in (ian, create_responder_for(survivor.service)):
+        api = api_client_for(person)
+        for resource in ("checklists", "updates", "follow-ups", "postmortem"):
+            response = api.get(f"/incidents/{survivor.pk}/{resource}")
+            assert (b"canary" in response.content) == (person == ian), resource
+        page = browser_for(person).get(survivor.get_absolute_url())
+        assert bool(page.context["checklists"]) == (person == ian)
+
+
+def test_incident_with_a_postmortem_cannot_become_a_duplicate(duplicate, survivor, ian):
+    for incident in (duplicate, survivor):
+        postmortems.start(lifecycle.resolve(incident, by=ian), by=ian)
+        with raises_code("merge_blocked"):
+            merging.merge(duplicate, survivor, by=ian)

@@ -1,0 +1,70 @@
+"""Reads the audit log of an incident and its duplicates, now or as it was at a post-mortem's review."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime
+
+from apps.communications.events import UPDATE_CORRECTED, UPDATE_POSTED
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.events import DECLARED, NOTE_ADDED, NOTE_BACKDATED, NOTE_CORRECTED, TITLE_CORRECTED
+from apps.incidents.models import Incident
+from apps.timeline.event_kinds import EVENT_KINDS
+from apps.timeline.models import Event, EventQuerySet
+
+# Maps the kind of an event to the kind that corrects it. Both events have the same subject.
+CORRECTION_KINDS = {
+    DECLARED.name: TITLE_CORRECTED.name,
+    NOTE_ADDED.name: NOTE_CORRECTED.name,
+    NOTE_BACKDATED.name: NOTE_CORRECTED.name,
+    UPDATE_POSTED.name: UPDATE_CORRECTED.name,
+}
+
+
+@dataclass(frozen=True)
+class IncidentHistory:
+    """An incident's history up to the `review` event, or all of it. No text is copied, so erasure reaches it."""
+
+    incident: Incident
+    review: Event | None = None
+
+    @property
+    def events(self) -> EventQuerySet:
+        events = Event.objects.filter(
+            build_incident_filter(self.incident.pk), organisation_id=self.incident.organisation_id
+        )
+        if self.review and self.review.seq:  # an uncommitted review has no number, and nothing follows it
+            events = events.filter(seq__lte=self.review.seq)
+        return events.order_by("seq")
+
+    def get_title(self) -> str:
+        if self.review is None:
+            return self.incident.title
+        event = self.events.filter(incident=self.incident, kind__in=[DECLARED.name, TITLE_CORRECTED.name]).last()
+        return str(event.details["title"]) if event else self.incident.title
+
+    def build_timeline(self, events: Iterable[Event]) -> list[Event]:
+        """Apply corrections to the events in memory, and return them by time.
+
+        A note always gets its latest text, even after the review, because an edit is how a note is redacted.
+        """
+        timeline = list(events)
+        originals = {event.subject_id: event for event in timeline if event.kind in CORRECTION_KINDS}
+        for correction in self.events.filter(kind__in=CORRECTION_KINDS.values(), subject_id__in=originals):
+            original = originals[correction.subject_id]
+            _replace_text(original, correction)
+            if corrected_time := correction.details.get("happened_at"):
+                original.occurred_at = datetime.fromisoformat(corrected_time)
+
+        note_edits = IncidentHistory(self.incident).events.filter(kind=NOTE_CORRECTED.name)
+        latest_edits = {edit.subject_id: edit for edit in note_edits}
+        for event in timeline:
+            if "note" in event.details and event.subject_id in latest_edits:
+                _replace_text(event, latest_edits[event.subject_id])
+        return sorted(timeline, key=lambda event: event.occurred_at)
+
+
+def _replace_text(event: Event, correction: Event) -> None:
+    event.details = {**event.details, **correction.details}
+    event.text = EVENT_KINDS[event.kind].render({"actor": event.actor_name, **event.details})

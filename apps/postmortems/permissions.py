@@ -1,0 +1,25 @@
+"""Access to a post-mortem, which covers every environment and run of an incident and of its duplicates."""
+
+from __future__ import annotations
+
+from apps.core.exceptions import ForbiddenError
+from apps.incidents import scope
+from apps.incidents.duplicates import build_incident_filter, get_with_duplicates
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback
+
+
+def require_full_history(incident: Incident) -> None:
+    """Raise `ForbiddenError` if anything is hidden from the viewer for whom `incident` was loaded."""
+    visibility = incident.viewer_visibility
+    if visibility.unrestricted:
+        return
+    scope.require_full_view(incident)
+    visible_incidents = get_with_duplicates(incident.pk, visibility)
+    hidden_duplicates = incident.duplicates.exclude(pk__in=visible_incidents.values("pk"))
+    visible_runs = scope.get_runs_with_duplicates(incident)
+    hidden_runs = Rollback.objects.filter(build_incident_filter(incident.pk)).exclude(pk__in=visible_runs.values("pk"))
+    if hidden_duplicates.exists() or hidden_runs.exists():
+        raise ForbiddenError(
+            f"This requires access to every incident that was merged into {incident.reference}. Ask an administrator."
+        )

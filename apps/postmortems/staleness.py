@@ -1,0 +1,83 @@
+"""Finds what has changed since a post-mortem was written or reviewed, by reading the audit log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from uuid import UUID
+
+from django.db.models import Exists, OuterRef, Q, Subquery
+
+from apps.communications.events import UPDATE_CORRECTED
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.event_visibility import filter_events
+from apps.incidents.events import NOTE_CORRECTED, SCOPE_EVENT_KINDS
+from apps.incidents.models import Incident
+from apps.postmortems import events
+from apps.postmortems.models import Postmortem, PostmortemRevision
+from apps.timeline.models import Event, EventQuerySet, Visibility
+
+# The events that change something that a post-mortem states or measures.
+FACT_EVENT_KINDS = (
+    "incident.corrected", "incident.title_corrected", "incident.severity_changed", "incident.reopened",
+    "incident.resolved", "incident.duplicate_added", "incident.suspected", "incident.suspect_cleared",
+    "incident.privacy_judged", "incident.parts_marked", "incident.clients_marked", "alarm.judged",
+    "rollback.approved", "rollback.authorised", "rollback.succeeded", "rollback.failed", "rollback.cancelled",
+    "rollback.superseded", "rollback.proof_failed", "rollback_group.approved", "rollback_group.succeeded",
+    "rollback_group.failed", "rollback_group.cancelled", "rollback_group.superseded", *SCOPE_EVENT_KINDS,
+)  # fmt: skip
+# These are described without the edited text, which a later edit may have redacted.
+EDIT_DESCRIPTIONS = {
+    NOTE_CORRECTED.name: "A note in the timeline was edited",
+    UPDATE_CORRECTED.name: "A status update was edited",
+}
+BASELINE_KINDS = (events.STARTED.name, events.REVISED.name, events.REVIEWED.name)
+
+
+def list_changes(incident: Incident, revision: PostmortemRevision) -> list[str]:
+    """Describe what makes the revision out of date, oldest first, for the viewer for whom `incident` was loaded."""
+    changes = _get_change_events(incident, revision)
+    visible_ids = set(filter_events(changes, incident.viewer_visibility).values_list("pk", flat=True))
+    descriptions = []
+    for event in changes:
+        if event.pk in visible_ids:
+            descriptions.append(EDIT_DESCRIPTIONS.get(event.kind, event.text))
+        else:
+            descriptions.append("Something changed in an environment that you cannot access")
+    return descriptions
+
+
+def is_out_of_date(postmortem: Postmortem) -> bool:
+    return _get_change_events(postmortem.incident, postmortem.latest_revision).exists()
+
+
+def find_out_of_date(incidents: Iterable[Incident]) -> set[UUID]:
+    """Return the IDs of the incidents whose post-mortem is out of date. One query rules out the unchanged ones."""
+    baselines = Event.objects.filter(incident=OuterRef("incident"), kind__in=BASELINE_KINDS).order_by("-seq")
+    later_events = Event.objects.filter(
+        build_incident_filter(OuterRef("incident")),
+        kind__in=[*FACT_EVENT_KINDS, *EDIT_DESCRIPTIONS],
+        seq__gt=OuterRef("baseline_seq"),
+    )
+    candidates = (
+        Postmortem.objects.filter(incident__in=list(incidents))
+        .alias(baseline_seq=Subquery(baselines.values("seq")[:1]))
+        .filter(Exists(later_events))
+        .select_related("incident")
+    )
+    return {postmortem.incident_id for postmortem in candidates if is_out_of_date(postmortem)}
+
+
+def _get_change_events(incident: Incident, revision: PostmortemRevision) -> EventQuerySet:
+    """Return the changes since the revision was reviewed or, if it was not, since it was saved."""
+    history = Event.objects.filter(build_incident_filter(incident.pk)).order_by("seq")
+    is_about_revision = Q(kind=events.STARTED.name) | Q(details__number=revision.number)  # STARTED has no number
+    baseline = history.filter(is_about_revision, kind__in=BASELINE_KINDS).last()
+    if baseline is None or baseline.seq is None:  # not yet committed
+        return history.none()
+
+    is_change = Q(kind__in=FACT_EVENT_KINDS)
+    if baseline.kind == events.REVIEWED.name:  # a draft's timeline already follows edits
+        is_in_timeline = Q(subject_id__in=history.filter(seq__in=revision.event_seqs).values("subject_id"))
+        is_in_public_timeline = ~Q(visibility=Visibility.INTERNAL) & Q(revises__seq__lt=baseline.seq)
+        is_change |= Q(kind__in=EDIT_DESCRIPTIONS) & (is_in_timeline | is_in_public_timeline)
+    return history.filter(is_change, seq__gt=baseline.seq)

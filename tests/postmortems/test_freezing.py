@@ -1,0 +1,206 @@
+"""A reviewed post-mortem is frozen, and becomes out of date when its facts change."""
+
+from datetime import timedelta
+
+import pytest
+from django.db import DatabaseError, transaction
+from django.urls import reverse
+
+from apps.accounts.lifecycle import deactivate_person
+from apps.accounts.models import Organisation
+from apps.accounts.people.erasure import erase
+from apps.checklists.lifecycle import set_item_result
+from apps.communications.updates import lifecycle as updates
+from apps.communications.updates.posting import apply_correction
+from apps.core.exceptions import ApplicationError
+from apps.incidents import corrections, merging, notes, scope_changes
+from apps.incidents import lifecycle as incidents
+from apps.postmortems import follow_ups, lifecycle, staleness
+from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown
+from apps.postmortems.models import Postmortem, ReviewSnapshot
+from apps.postmortems.public_version import SECTIONS, render_public_document
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.event_kinds import EVENT_KINDS
+from tests.accounts.factories import PersonFactory
+from tests.errors import raises_code
+from tests.incidents.factories import IncidentFactory, create_production_environment
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+
+@pytest.fixture
+def publish(incident, ian, tom):
+    def publish_latest():
+        postmortem = lifecycle.start(incident, by=ian)
+        number = postmortem.latest_revision.number
+        lifecycle.review(postmortem, by=tom, number=number)
+        return lifecycle.publish(postmortem, by=ian, number=number)
+
+    return publish_latest
+
+
+def render_both_versions(number=1):
+    postmortem = Postmortem.objects.get()
+    revision = postmortem.revisions.get(number=number)
+    return export_markdown(postmortem.incident, revision) + render_public_document(
+        postmortem.incident, revision, SECTIONS
+    )
+
+
+def correct_start(incident, by):
+    corrections.correct(incident, by=by, started_at=incident.resolved_at - timedelta(hours=9))
+
+
+def rename(incident, by):
+    corrections.correct(incident, by=by, title="Exports fail")
+
+
+def raise_severity(incident, by):
+    incidents.change_severity(incident, by=by, severity="P0", reason="Everyone was affected")
+
+
+def reopen(incident, by):
+    incidents.reopen(incident, by=by, reason="It is back")
+
+
+def move(incident, by):
+    scope_changes.move(incident, create_production_environment(incident.organisation, slug="api"), by=by)
+
+
+def merge_duplicate(incident, by):
+    duplicate = incidents.resolve(IncidentFactory(environment=incident.environment), by=by)
+    merging.merge(duplicate, incident, by=by)
+
+
+def test_fact_event_kinds_exist():
+    assert set(staleness.FACT_EVENT_KINDS) <= set(EVENT_KINDS)
+
+
+@pytest.mark.parametrize("change", [correct_start, rename, raise_severity, reopen, move, merge_duplicate])
+def test_changed_fact_marks_the_document_without_changing_it(change, incident, ian, publish):
+    publish()
+    reviewed_text = render_both_versions()
+    assert staleness.find_out_of_date([incident]) == set()
+    change(incident, ian)
+    assert render_both_versions() == reviewed_text
+    assert staleness.find_out_of_date([incident]) == {incident.pk}
+
+
+def test_every_rendering_is_marked(incident, ian, publish, browser_for, api_client_for):
+    url = publish().get_absolute_url()
+    correct_start(incident, ian)
+    api = api_client_for(ian)
+    response = api.get(f"/incidents/{incident.pk}/postmortem").json()
+    assert response["out_of_date"]
+    assert "start time" in response["changes"][0]
+    assert api.get(f"/incidents/{incident.pk}/postmortem/public").json()["out_of_date"]
+    browser = browser_for(ian)
+    for path in (url, f"{url}edit/", f"{url}file/", f"{url}public/", reverse("postmortems:list")):
+        assert "Out of date" in browser.get(path).content.decode()
+    public_text = browser.get(f"{url}public/?format=md").content.decode()
+    assert OUT_OF_DATE_NOTICE in public_text
+    assert ian.name not in public_text
+
+
+def test_new_revision_updates_generated_text_and_keeps_edits(incident, ian, publish, browser_for):
+    lifecycle.revise(lifecycle.start(incident, by=ian), by=ian, based_on=1, changes={"impact": "Agencies."})
+    url = f"{publish().get_absolute_url()}edit/"
+    reviewed_text = render_both_versions(2)
+    correct_start(incident, ian)
+    browser = browser_for(ian)
+    form = browser.get(url).context["form"]
+    browser.post(url, {name: form[name].value() for name in form.fields})
+
+    postmortem = publish()
+    assert not staleness.is_out_of_date(postmortem)
+    assert postmortem.latest_revision.impact == "Agencies."
+    assert "Time to close: 9h" in render_both_versions(3)
+    assert "| Time to close | 9h" in render_both_versions(3)
+    assert render_both_versions(2) == reviewed_text
+
+
+def test_changed_facts_block_review_and_publication(incident, ian, tom):
+    postmortem = lifecycle.start(incident, by=ian)
+    correct_start(incident, ian)
+    with raises_code("postmortem_out_of_date"):
+        lifecycle.review(postmortem, by=tom, number=1)
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={})
+    lifecycle.review(postmortem, by=tom, number=2)
+    reopen(incident, ian)
+    with raises_code("postmortem_out_of_date"):
+        lifecycle.publish(postmortem, by=ian, number=2)
+    lifecycle.revise(postmortem, by=ian, based_on=2, changes={})
+    with pytest.raises(ApplicationError, match="reopened"):
+        lifecycle.review(postmortem, by=tom, number=3)
+
+
+def test_routine_work_neither_changes_nor_marks_the_document(incident, ian, publish):
+    postmortem = lifecycle.start(incident, by=ian)
+    item = follow_ups.add_task(postmortem, by=ian, text="Rotate the key")
+    draft_text = render_both_versions()
+    publish()
+    set_item_result(item, by=ian, result="done")
+    follow_ups.add_task(postmortem, by=ian, text="Alert on expiry")
+    notes.correct(notes.add_note(incident, by=ian, text="Later"), by=ian, text="Much later")
+    incidents.close(incident, by=ian, reason="Done")
+    Organisation.objects.update(time_zone="Asia/Tokyo")
+    assert render_both_versions() == draft_text
+    assert staleness.find_out_of_date([incident]) == set()
+
+
+def test_update_is_shown_with_the_corrections_that_were_reviewed(incident, ian, publish):
+    update = updates.post_update(incident, by=ian, audience="stakeholder", text="First text")
+    correct_update = transaction.atomic(apply_correction)
+    correct_update(update, "Second text", by=ian)
+    correct_update(update, "Third text", by=ian)
+    postmortem = publish()
+    correct_update(update, "Fourth text", by=ian)
+    assert render_both_versions().count("Third text") == 2
+    assert staleness.is_out_of_date(postmortem)
+
+
+def test_redacting_a_note_reaches_frozen_text(incident, ian, publish):
+    note = notes.add_note(incident, by=ian, text="The password is hunter2")
+    postmortem = publish()
+    notes.correct(note, by=ian, text="It was hunter2")
+    notes.correct(note, by=ian, text="The password was rotated")
+    text = export_download(incident, postmortem.latest_revision)
+    assert "hunter2" not in text
+    assert "The password was rotated" in text
+    assert OUT_OF_DATE_NOTICE in text
+
+
+def test_erasure_reaches_frozen_text(incident, ian, publish):
+    person = PersonFactory(organisation=incident.organisation, roles=["technical-lead"], name="Zelda")
+    notes.add_note(incident, by=person, text="Restarted it")
+    postmortem = lifecycle.start(incident, by=ian)
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "Zelda found it."})
+    follow_ups.add_task(postmortem, by=ian, text="Rotate the key", owner=person)
+    publish()
+    assert render_both_versions(2).count("Zelda") == 3
+    erase(deactivate_person(person, by=SYSTEM), by=SYSTEM)
+    assert "Zelda" not in render_both_versions(2)
+    assert not staleness.is_out_of_date(postmortem)
+
+
+def test_review_by_an_earlier_version_is_read_from_the_audit_log(incident, ian, publish, monkeypatch):
+    monkeypatch.setattr(lifecycle, "_create_snapshot", lambda incident, revision: None)
+    postmortem = publish()
+    reviewed_text = render_both_versions()
+    assert UNSTORED_METRICS_NOTICE in reviewed_text
+    assert not staleness.is_out_of_date(postmortem)
+    rename(incident, ian)
+    assert render_both_versions() == reviewed_text
+    assert staleness.is_out_of_date(postmortem)
+
+
+def test_snapshot_is_immutable(publish):
+    publish()
+    with pytest.raises(DatabaseError), transaction.atomic():
+        ReviewSnapshot.objects.update(metrics_table="")
+
+
+def test_details_tag_does_not_cut_the_page(incident, ian, browser_for):
+    postmortem = lifecycle.start(incident, by=ian)
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"impact": "Log:\n<details>\nAfter the tag"})
+    assert "After the tag" in browser_for(ian).get(postmortem.get_absolute_url()).content.decode()
