@@ -18,7 +18,7 @@ from apps.core.local_times import show_dst_notes
 from apps.dashboard import incident_page, overview
 from apps.dashboard.situation import build_situation
 from apps.getting_started.stages import get_setup_hint
-from apps.incidents import lifecycle, streams
+from apps.incidents import lifecycle, scope, streams
 from apps.incidents.models import Incident
 from apps.incidents.page.related import get_related_info
 from apps.incidents.permissions import can_see_internal, may_declare, may_lead
@@ -140,6 +140,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     if not can_see_internal(request.person, incident):
         return redirect(incident.status_url)
+    incident = scope.for_viewer(incident, get_internal_visibility(request.person))
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     oldest_first = request.GET.get("order") == "oldest"
     context = incident_page.build_context(incident, request.person, oldest_first=oldest_first)
