@@ -20,6 +20,7 @@ from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.postmortems.models import Postmortem
+from apps.postmortems.staleness import find_out_of_date
 from apps.providers.simulation import Simulators
 from apps.readiness.checking import run_check
 from apps.rollbacks.groups import proposals
@@ -59,6 +60,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     past_events = Event.objects.exclude(incident=None).exclude(incident=open_incident)
     assert not past_events.filter(occurred_at__gt=timezone.now() - timedelta(days=7)).exists()
     assert set(Postmortem.objects.values_list("state", flat=True)) == {"published"}
+    assert find_out_of_date(Incident.objects.all()) == set()
     assert Drill.objects.filter(state="held").count() == len(data.DRILLS)
     assert set(Rollback.objects.values_list("state", flat=True)) == {"succeeded", "failed"}
     for run in Rollback.objects.all():
