@@ -192,6 +192,7 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
     numbered_starts = _find_step_starts(lines)
     step_starts = numbered_starts or _find_rollback_starts(lines, language)
 
+    step_numbers = {start: number for number, start in enumerate(numbered_starts, 1)}
     boundaries = sorted({0, *step_starts, len(lines)})
     for start, stop in pairwise(boundaries):
         text = _format_code_block(language, lines[start:stop], is_step=start in step_starts)
@@ -202,7 +203,7 @@ def _split_code_block(node: SyntaxTreeNode) -> Iterator[Block]:
         part_last_line = last_line if stop == len(lines) else first_content_line + stop - 1
         has_code = text.startswith("```") or "\n```" in text  # a part with only comments was formatted as prose
         kind = BlockKind.CODE if has_code else BlockKind.TEXT
-        number = numbered_starts.index(start) + 1 if start in numbered_starts else 0  # 0 means unnumbered
+        number = step_numbers.get(start, 0)  # 0 means unnumbered
         yield Block(kind, part_first_line, part_last_line, text, number=number, group=first_line)
 
 

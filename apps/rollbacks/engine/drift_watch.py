@@ -35,7 +35,7 @@ def check_finished_runs() -> int:
     Returns the number of drift events recorded.
     """
     recently_finished = Rollback.objects.filter(state__in=sorted(FINAL_STATES), finished_at__gt=Now() - WATCH_PERIOD)
-    # A run that never called a provider (`first_call_at`) changed nothing.
+    # A run that never called a provider (`first_call_at`) has no provider changes to check.
     runs = (
         recently_finished.filter(first_call_at__isnull=False, environment__archived_at=None)
         .latest_per_environment()

@@ -208,7 +208,7 @@ class Upstash(Provider):
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify a backup or a key deletion. A deletion passes as soon as the keys can be counted.
 
-        `apply` has already confirmed that the keys were gone, so any present now are from the cache refilling.
+        `apply` rescans before it succeeds, so any keys present now are from the cache refilling.
         """
         if call.action == BACKUP.name:
             return super().verify(access, call, attempt)
