@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from django.urls import reverse
 
 from apps.accounts import mfa_policy
-from apps.accounts.models import Person
-from apps.communications.chat import accounts, incident_forms, proposal_form, status
+from apps.accounts.models import Person, Role
+from apps.communications.chat import accounts, incident_forms, proposal_form, role_mentions, status
 from apps.communications.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
-from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog
+from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog, Form
 
 DEFAULT_COMMAND = "/rollback"
 MAX_RETRY_LENGTH = 2000  # of the arguments that a button can carry
@@ -63,13 +63,33 @@ def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
     try:
         mfa_policy.may_proceed(person).raise_if_denied()
         if interaction.shared_message:
-            return incident_forms.build_note_form(context, interaction.shared_message)
+            form = incident_forms.build_note_form(context, interaction.shared_message)
+            return _add_known_names(form, connection, interaction)
         if len(text) > MAX_INPUT_LENGTH:
             raise InvalidInputError(f"The text must be at most {MAX_INPUT_LENGTH} characters. Nothing was changed.")
         assert subcommand is not None  # an unknown subcommand got the help text above
-        return subcommand.run(context)
+        dialog = subcommand.run(context)
+        return _add_known_names(dialog, connection, interaction)
     except ApplicationError as error:
         return Message(_append_typed_text(error.message, interaction))
+
+
+def _add_known_names(dialog: Dialog, connection: Connection, interaction: ChatInteraction) -> Dialog:
+    """Name the linked users and the roles' groups that a form mentions. The provider looks up the rest."""
+    mentions = interaction.unresolved_mentions
+    if not mentions or not isinstance(dialog, Form):
+        return dialog
+    linked_accounts = accounts.get_active_accounts(connection).filter(account__in=[mention.id for mention in mentions])
+    names = dict(linked_accounts.values_list("account", "person__name"))
+    group_ids = role_mentions.get_groups(connection)
+    for role in Role.objects.filter(organisation_id=connection.organisation_id, slug__in=group_ids):
+        names[group_ids[role.slug]] = role.name
+
+    form = replace(dialog, unresolved_mentions=mentions)
+    for mention in mentions:
+        if name := names.get(mention.id):
+            form = form.with_name(mention, name)
+    return form
 
 
 def build_account_link_button(connection: Connection, interaction: ChatInteraction) -> Button:

@@ -58,6 +58,18 @@ class FormSubmission:
 
 
 @dataclass(frozen=True)
+class UnresolvedMention:
+    """A user, group or channel that the chat sent only as an ID. `placeholder` stands for its name in the text."""
+
+    id: str
+    placeholder: str
+
+    def substitute(self, text: str, name: str) -> str:
+        """Replace the placeholder with `name`, without any “@” that could turn the name into a mention."""
+        return text.replace(self.placeholder, name.replace("@", ""))
+
+
+@dataclass(frozen=True)
 class SharedMessage:
     """A chat message that a user sent to the portal, as plain text. `author` is the account that posted it."""
 
@@ -88,6 +100,7 @@ class ChatInteraction:
     trigger: str = ""
     submission: FormSubmission | None = None
     shared_message: SharedMessage | None = None
+    unresolved_mentions: tuple[UnresolvedMention, ...] = ()  # in `arguments` or `shared_message`
 
 
 @dataclass(frozen=True)

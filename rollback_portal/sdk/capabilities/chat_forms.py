@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.capabilities.chat import Message
+from rollback_portal.sdk.capabilities.chat import Message, UnresolvedMention
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome
 
 MAX_OPTIONS = 100  # per select
@@ -48,6 +48,17 @@ class Form:
     fields: tuple[FormField, ...]
     text: str = ""
     context: Mapping[str, str] = field(default_factory=dict)
+    unresolved_mentions: tuple[UnresolvedMention, ...] = ()  # the provider may look these up when it opens the form
+
+    def with_name(self, mention: UnresolvedMention, name: str) -> Form:
+        """Return a copy with the name in its initial values and context, except where an input would be too long."""
+        fields = []
+        for form_field in self.fields:
+            initial = mention.substitute(form_field.initial, name)
+            fields.append(replace(form_field, initial=initial) if len(initial) <= MAX_INPUT_LENGTH else form_field)
+        context = {key: mention.substitute(value, name) for key, value in self.context.items()}
+        remaining = tuple(other for other in self.unresolved_mentions if other != mention)
+        return replace(self, fields=tuple(fields), context=context, unresolved_mentions=remaining)
 
 
 Dialog = Form | Message

@@ -43,7 +43,7 @@ RICH_MESSAGE_PARAMETERS = (
     ),
 )
 _SLACK_LINK_RE = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
-_MARKUP_RE = re.compile(r"<((?:https?:|mailto:|[@#!])[^<>|\s]+)(?:\|([^<>]*))?>")
+_BARE_MENTION_RE = re.compile(r"(?<![A-Za-z0-9<])@")  # not an email address or <@U123>
 
 
 def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
@@ -67,9 +67,14 @@ def escape_text(text: str) -> str:
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def to_plain_text(text: str) -> str:
-    """Convert Slack's links, mentions and escapes to plain text. A labelled link keeps its URL visible."""
-    return _MARKUP_RE.sub(_format_markup, text).replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
+def build_markdown(escaped_text: str) -> MarkdownTextObject:
+    """Return a text object in which a bare “@here” or “@group” notifies no one.
+
+    Slack parses those in blocks unless `verbatim` is set. That also stops it linking URLs, so it is set only if needed.
+    """
+    if _BARE_MENTION_RE.search(escaped_text):
+        return MarkdownTextObject(text=escaped_text, verbatim=True)
+    return MarkdownTextObject(text=escaped_text)
 
 
 def format_fact(text: str) -> str:
@@ -87,10 +92,10 @@ def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
         return []
     message_blocks: list[Block] = [HeaderBlock(text=title)] if title else []
     if mentions := format_mentions(parameters.get("mentions") or ()):
-        message_blocks.append(SectionBlock(text=MarkdownTextObject(text=mentions)))
-    message_blocks.append(SectionBlock(text=MarkdownTextObject(text=escape_text(parameters["text"]))))
+        message_blocks.append(SectionBlock(text=build_markdown(mentions)))
+    message_blocks.append(SectionBlock(text=build_markdown(escape_text(parameters["text"]))))
     if facts:
-        message_blocks.append(SectionBlock(fields=[MarkdownTextObject(text=format_fact(fact)) for fact in facts]))
+        message_blocks.append(SectionBlock(fields=[build_markdown(format_fact(fact)) for fact in facts]))
     if link:
         message_blocks.append(
             ActionsBlock(elements=[LinkButtonElement(text=OPEN_BUTTON_LABEL, url=link, action_id="open")])
@@ -132,16 +137,6 @@ def extract_texts(node: object) -> list[str]:
     text = node.get("text")  # either a string or a nested text object
     own_texts = [normalise_text(text)] if isinstance(text, str) else extract_texts(text)
     return own_texts + extract_texts(node.get("fields")) + extract_texts(node.get("elements"))
-
-
-def _format_markup(match: re.Match[str]) -> str:
-    """Convert a `<target|label>` to plain text. The target is an @user, a #channel, a !broadcast or a URL."""
-    target, label = match.groups()
-    if target.startswith(("@", "#", "!")):
-        prefix = "#" if target.startswith("#") else "@"
-        name = label or target[1:]
-        return prefix + name.lstrip("@")
-    return f"{label} ({target})" if label and label != target else target
 
 
 def _format_mention(mention_id: str) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from slack_sdk.models.blocks import ActionsBlock, Block, ButtonElement, HeaderBlock, SectionBlock
-from slack_sdk.models.blocks.basic_components import ConfirmObject, MarkdownTextObject, PlainTextObject
+from slack_sdk.models.blocks.basic_components import ConfirmObject, PlainTextObject
 
 from apps.providers.adapters.slack.blocks import (
     MAX_FACT_LENGTH,
@@ -16,6 +16,7 @@ from apps.providers.adapters.slack.blocks import (
     MAX_SECTION_LENGTH,
     MAX_TEXT_LENGTH,
     MAX_TITLE_LENGTH,
+    build_markdown,
     escape_text,
     format_fact,
     format_mentions,
@@ -82,13 +83,13 @@ def iter_blocks(message: Message) -> Iterator[Block]:
     if message.title:
         yield HeaderBlock(text=message.title[:MAX_TITLE_LENGTH])
     if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
-        yield SectionBlock(text=MarkdownTextObject(text=section_text))
+        yield SectionBlock(text=build_markdown(section_text))
     if message.facts:
         # Facts are "Name: value" lines. Escaping can make one five times longer ("&" becomes "&amp;"), so a sixth of
         # the limit always fits, with room for markup.
         max_raw_length = MAX_FACT_LENGTH // 6
         fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
-        yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])
+        yield SectionBlock(fields=[build_markdown(fact_text) for fact_text in fact_texts])
     if message.buttons:
         yield ActionsBlock(elements=[_build_button(button) for button in message.buttons])
 

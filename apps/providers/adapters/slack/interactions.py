@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from apps.providers.adapters.slack.blocks import MESSAGE_TS_RE, to_plain_text
+from apps.providers.adapters.slack.blocks import MESSAGE_TS_RE, USER_ID_RE
+from apps.providers.adapters.slack.markup import list_unresolved_mentions, to_plain_text
 from apps.providers.adapters.slack.webhooks import SLASH_COMMAND
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, FormSubmission, SharedMessage
 from rollback_portal.sdk.outcomes import dig
@@ -34,7 +35,7 @@ def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
     if payload_type == "view_submission" and _clean_line(dig(payload, "view", "id")):
         return replace(_parse_sender(payload), submission=_parse_submission(payload["view"]))
     if payload_type == "message_action" and payload.get("callback_id") == ADD_TO_TIMELINE_SHORTCUT:
-        return replace(_parse_sender(payload), shared_message=_parse_shared_message(payload))
+        return _parse_shortcut(payload)
     return None
 
 
@@ -42,6 +43,7 @@ def _parse_command(payload: Mapping[str, object]) -> ChatInteraction:
     user_id = _clean_line(payload.get("user_id"))
     user_name = _clean_line(payload.get("user_name"))
     channel_id = _clean_line(payload.get("channel_id"))
+    text = _as_text(payload.get("text"))
     tenant_id, workspace_ids = _resolve_tenant(
         payload, enterprise_paths=[("enterprise_id",)], workspace_paths=[("team_id",)]
     )
@@ -51,7 +53,8 @@ def _parse_command(payload: Mapping[str, object]) -> ChatInteraction:
         user_name,
         channel_id,
         command=_clean_line(payload.get("command")),
-        arguments=to_plain_text(_as_text(payload.get("text"))),
+        arguments=to_plain_text(text),
+        unresolved_mentions=list_unresolved_mentions(text),
         teams=workspace_ids,
         trigger=_clean_line(payload.get("trigger_id")),
     )
@@ -94,7 +97,7 @@ def _get_input_value(state: object) -> str:
     )
 
 
-def _parse_shared_message(payload: Mapping[str, object]) -> SharedMessage:
+def _parse_shortcut(payload: Mapping[str, object]) -> ChatInteraction:
     """Parse the message that a user ran a message shortcut on."""
     message = payload.get("message")
     ts = _clean_line(dig(message, "ts"))
@@ -102,13 +105,18 @@ def _parse_shared_message(payload: Mapping[str, object]) -> SharedMessage:
     author_names = _collect_values(message, [("user_profile", "real_name"), ("username",), ("bot_profile", "name")])
     # Alerting apps often leave `text` empty and put their content in an attachment.
     text = dig(message, "text") or dig(message, "attachments", 0, "fallback") or dig(message, "attachments", 0, "text")
-    return SharedMessage(
+    author_id = _clean_line(dig(message, "user"))
+    needs_author_name = not author_names and USER_ID_RE.match(author_id)
+    author_markup = f"<@{author_id}>" if needs_author_name else ""
+    shared_message = SharedMessage(
         text=to_plain_text(_as_text(text)),
-        author=_clean_line(dig(message, "user")),
-        author_name=author_names[0] if author_names else "",
+        author=author_id,
+        author_name=author_names[0] if author_names else to_plain_text(author_markup),
         posted_at=parse_timestamp(ts, allow_epoch=True) if has_timestamp else None,
         url=_build_permalink(payload, ts) if has_timestamp else "",
     )
+    mentions = list_unresolved_mentions(author_markup + _as_text(text))
+    return replace(_parse_sender(payload), shared_message=shared_message, unresolved_mentions=mentions)
 
 
 def _build_permalink(payload: Mapping[str, object], ts: str) -> str:

@@ -7,6 +7,7 @@ slack_sdk.models.
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -20,11 +21,12 @@ from slack_sdk.models.blocks import (
     SectionBlock,
     StaticSelectElement,
 )
-from slack_sdk.models.blocks.basic_components import MarkdownTextObject, PlainTextObject
+from slack_sdk.models.blocks.basic_components import PlainTextObject
 from slack_sdk.models.views import View
 
-from apps.providers.adapters.slack.blocks import MAX_SECTION_LENGTH
+from apps.providers.adapters.slack.blocks import MAX_SECTION_LENGTH, build_markdown
 from apps.providers.adapters.slack.conversation_blocks import escape_and_truncate, iter_blocks
+from apps.providers.adapters.slack.name_lookup import resolve_names
 from apps.providers.adapters.slack.outcomes import call_write_method
 from rollback_portal.sdk.capabilities.chat import Message
 from rollback_portal.sdk.capabilities.chat_forms import CHECKED, Dialog, FieldKind, Form, FormField
@@ -32,6 +34,7 @@ from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outco
 
 DEFAULT_TITLE = "Rollback Portal"
 MAX_OPTION_LABEL_LENGTH, MAX_LABEL_LENGTH = 75, 2000
+NAME_LOOKUP_SHARE = 0.4  # of the time allowed for opening a modal
 
 
 class SlackDialogMixin:
@@ -39,6 +42,10 @@ class SlackDialogMixin:
 
     def open_dialog(self, access: ConnectionConfig, trigger: str, dialog: Dialog, attempt: AttemptContext) -> Outcome:
         """Open a modal. A trigger expires after three seconds and works once."""
+        if isinstance(dialog, Form) and dialog.unresolved_mentions:
+            deadline = time.monotonic() + attempt.deadline_seconds
+            dialog = resolve_names(access, dialog, attempt.deadline_seconds * NAME_LOOKUP_SHARE)
+            attempt = replace(attempt, deadline_seconds=deadline - time.monotonic())
         body = {"trigger_id": trigger, "view": build_view(dialog)}
         return call_write_method(self, access, attempt, "views.open", body, "open the form")
 
@@ -85,7 +92,7 @@ def _build_form_view(form: Form) -> View:
 
 
 def _build_section(text: str) -> Block:
-    return SectionBlock(text=MarkdownTextObject(text=escape_and_truncate(text, MAX_SECTION_LENGTH)))
+    return SectionBlock(text=build_markdown(escape_and_truncate(text, MAX_SECTION_LENGTH)))
 
 
 def _build_input(field: FormField) -> Block:
