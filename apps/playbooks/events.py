@@ -27,3 +27,6 @@ FORCE_PUSHED = register_event_kind(
 )
 LINKED = register_event_kind("playbook.linked", "{actor} linked revision {revision} of {playbook} to {source}.")
 UNLINKED = register_event_kind("playbook.unlinked", "{actor} unlinked {playbook} from {source}.")
+FILE_DELETED = register_event_kind(
+    "playbook.file_deleted", "{actor} pushed commit {commit}, in which {path} no longer defines {playbook}."
+)

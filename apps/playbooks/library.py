@@ -47,6 +47,7 @@ class PublishedPlaybook:
     number: int
     drilled_or_published_at: datetime | None
     definition: Definition
+    file_deleted_at: datetime | None
 
 
 # Published content changes only when a name in it is erased. `xmin` changes with every update of the row.
@@ -186,17 +187,30 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
     )
 
 
+def can_replace_deleted(definition: Definition) -> bool:
+    """Return True if the playbook may be preferred to one deleted in Git: it switches releases without data loss."""
+    recovery = definition.recovery or Recovery()
+    return not definition.keeps_release and recovery.data_loss == DataLoss.NEVER
+
+
 def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:
     """Return the playbooks that new plans may use, by name. One query, and another for uncached definitions."""
     drill_or_publication_time = Coalesce("last_drilled_at", "published__published_at")
     rows = get_available(organisation_id).values_list(
-        "published", ROW_VERSION, "pk", "slug", "name", "published__number", drill_or_publication_time
+        "published",
+        ROW_VERSION,
+        "pk",
+        "slug",
+        "name",
+        "published__number",
+        drill_or_publication_time,
+        "file_deleted_at",
     )
     # The row version changes whenever the revision's row does, so it keys the cache of parsed definitions.
     definitions = _load_definitions({revision_id: version for revision_id, version, *_ in rows})
     return [
-        PublishedPlaybook(pk, slug, name, number, drilled_or_published_at, definitions[revision_id])
-        for revision_id, _, pk, slug, name, number, drilled_or_published_at in rows
+        PublishedPlaybook(pk, slug, name, number, drilled_or_published_at, definitions[revision_id], file_deleted_at)
+        for revision_id, _, pk, slug, name, number, drilled_or_published_at, file_deleted_at in rows
     ]
 
 
@@ -233,8 +247,9 @@ def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
 
 
 def get_decision_matrix(organisation_id: UUID) -> tuple[MatrixRow, ...]:
-    """Return the organisation's decision matrix: the rows of all available playbooks."""
-    return build_matrix(playbook.definition for playbook in list_published(organisation_id))
+    """Return the organisation's decision matrix: the rows of the available playbooks that were not deleted in Git."""
+    playbooks = list_published(organisation_id)
+    return build_matrix(playbook.definition for playbook in playbooks if not playbook.file_deleted_at)
 
 
 def list_applicable_slugs(environment: Environment) -> list[str]:

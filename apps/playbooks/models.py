@@ -34,6 +34,7 @@ class Playbook(OrganisationRow):
     retired_at = models.DateTimeField(null=True)
     retired_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     retirement_reason = models.TextField(blank=True, default="", db_default="", db_column="retired_because")
+    file_deleted_at = models.DateTimeField(null=True)  # the time of the first pushed commit without its file
 
     class Meta:
         constraints = [

@@ -59,8 +59,10 @@ def get_next_review_at(definition: Definition, reviewed_at: datetime) -> datetim
 
 
 def list_stale_reasons(playbook: Playbook, definition: Definition, now: datetime) -> dict[str, str]:
-    """Return a message for each overdue interval, keyed by the playbook field that sets the interval."""
+    """Return a message for a deleted file and each overdue interval, keyed by the playbook field concerned."""
     reasons = {}
+    if playbook.file_deleted_at:
+        reasons["slug"] = "Its file was deleted in Git. Restore the file, or retire or unlink the playbook."
     if playbook.review_due_at and playbook.review_due_at <= now:
         reasons["review_every_days"] = f"Review was due {_format_days_ago(now - playbook.review_due_at)}."
     published_at = playbook.published.published_at if playbook.published else None

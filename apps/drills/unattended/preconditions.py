@@ -99,6 +99,8 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
         return "The pre-approval has expired."
     if playbook.retired_at or playbook.published_id != pre_approval.revision_id:
         return "The playbook was changed or retired after the pre-approval was requested."
+    if playbook.file_deleted_at:
+        return "The playbook was deleted in Git."
     if environment.archived_at:
         return "The environment is archived."
     if reason := get_production_blocker(get_definition(pre_approval.revision), environment):

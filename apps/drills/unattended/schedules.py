@@ -181,6 +181,8 @@ def _require_schedulable(playbook: Playbook, environment: Environment) -> Revisi
     """
     if playbook.published is None or playbook.retired_at:
         raise ApplicationError(f"“{playbook.name}” is unpublished or retired. No drill was scheduled.")
+    if playbook.file_deleted_at:
+        raise ApplicationError(f"“{playbook.name}” was deleted in Git. No drill was scheduled.")
     definition = get_definition(playbook.published)
     if reason := preconditions.get_production_blocker(definition, environment):
         raise ApplicationError(f"{reason} No drill was scheduled.", code="reaches_production")

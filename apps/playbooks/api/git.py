@@ -69,6 +69,11 @@ class PlaybookPush(PlaybookFileSet):
         max_length=MAX_FILES,
         description="With `publish`: the slugs of the files to publish although they have an `external_draft`.",
     )
+    deleted: list[str] = Field(
+        default_factory=list,
+        max_length=MAX_FILES,
+        description="The slugs of the playbooks whose files `commit` no longer has. They are marked, not retired.",
+    )
 
 
 @router.get(
@@ -111,7 +116,9 @@ def push_playbook_files(request: Request, body: PlaybookPush) -> PlaybookPushRes
     rest_api.require_scope(request, *accepted_scopes)
     person = rest_api.require_person(request)
     justifications = Justifications(by_finding=body.reasons, default=body.reason)
-    options = push.PushOptions(body.publish, body.force, body.comment, justifications, frozenset(body.publish_drafts))
+    options = push.PushOptions(
+        body.publish, body.force, body.comment, justifications, frozenset(body.publish_drafts), frozenset(body.deleted)
+    )
     try:
         comparisons = push.push_files(_read_files(body), _read_checkout(body), options, by=person)
     except push.PushRejectedError as rejection:

@@ -102,6 +102,7 @@ class PlaybookSource(rest_api.ResponseSchema):
     pushed_by: str
     pushed_at: datetime
     edited_in_portal: bool
+    deleted_at: datetime | None = Field(description="When the file was deleted in Git, if a push has reported that.")
 
     @classmethod
     def from_model(cls, source: GitSource, latest: Revision | None) -> Self:
@@ -116,6 +117,7 @@ class PlaybookSource(rest_api.ResponseSchema):
             revision=source.revision_number,
             pushed_by=source.pushed_by.name,
             pushed_at=source.pushed_at,
+            deleted_at=source.playbook.file_deleted_at,
             edited_in_portal=latest is not None and sources.has_portal_changes(source, latest),
         )
 

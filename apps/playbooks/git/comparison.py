@@ -15,7 +15,7 @@ from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.git import sources
+from apps.playbooks.git import deletions, sources
 from apps.playbooks.git.authorship import ExternalDraft, find_external_draft
 from apps.playbooks.git.conflicts import Conflict, find_conflict, is_older_commit
 from apps.playbooks.git.files import Checkout, PlaybookFile
@@ -175,7 +175,7 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if not sources.is_same_text(source.content, file.content):
         return True  # the file has caught up with an edit made in the portal
-    return _has_new_location(source, file, checkout)
+    return deletions.is_restored(playbook, file, checkout) or _has_new_location(source, file, checkout)
 
 
 def _has_new_location(source: GitSource, file: PlaybookFile, checkout: Checkout) -> bool:

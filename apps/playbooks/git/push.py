@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from dataclasses import dataclass, field, replace
 
 from django.db import transaction
@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import events, lifecycle, permissions, publication, review
-from apps.playbooks.git import sources
+from apps.playbooks.git import deletions, sources
 from apps.playbooks.git.comparison import Comparison, FileStatus, compare_files, refresh
 from apps.playbooks.git.conflicts import ConflictCode
 from apps.playbooks.git.files import Checkout, PlaybookFile
@@ -27,9 +27,10 @@ SAME_PUSH_REASON = "Resolved by another playbook that was submitted in the same 
 
 @dataclass(frozen=True)
 class PushOptions:
-    """`force` overrides conflicts. The remaining options are used only with `publish`.
+    """`force` overrides conflicts, and `deleted_slugs` name the playbooks whose files the commit no longer has.
 
-    `draft_slugs` name the playbooks to publish although their draft was not written in the pushed file.
+    The remaining options are used only with `publish`. `draft_slugs` name the playbooks to publish although
+    their draft was not written in the pushed file.
     """
 
     publish: bool = False
@@ -37,6 +38,7 @@ class PushOptions:
     comment: str = ""
     justifications: Justifications = field(default_factory=Justifications)
     draft_slugs: frozenset[str] = frozenset()
+    deleted_slugs: frozenset[str] = frozenset()
 
 
 class PushRejectedError(Exception):
@@ -67,9 +69,10 @@ def push_files(
         for comparison in comparisons
         if comparison.status != FileStatus.UNCHANGED or _needs_publication(comparison, options)
     ]
+    deleted_slugs = options.deleted_slugs.difference(comparison.slug for comparison in comparisons)
 
     # Lock late and only what changes, because a finishing run also updates its playbook's row.
-    _lock_playbooks(pending, by)
+    _lock_playbooks(pending, deleted_slugs, by)
     refresh(pending, checkout, by=by)  # the playbooks may have changed before they were locked
     _validate(comparisons, options)
 
@@ -80,6 +83,7 @@ def push_files(
         if comparison.latest and _needs_publication(comparison, options):
             revision = _publish(comparison, comparison.latest, checkout, options, by)
             _report_publication(comparison, revision)
+    deletions.mark_deleted(deleted_slugs, checkout, by=by)
     return comparisons
 
 
@@ -166,7 +170,7 @@ def _list_unjustified(comparison: Comparison, justifications: Justifications) ->
     ]
 
 
-def _lock_playbooks(comparisons: Sequence[Comparison], by: Person) -> None:
+def _lock_playbooks(comparisons: Sequence[Comparison], deleted_slugs: Set[str], by: Person) -> None:
     """Lock the files' open review requests and then their playbooks, creating any playbook that is new.
 
     To prevent deadlocks, that is the order in which a vote locks them, and every push locks in slug order.
@@ -175,10 +179,13 @@ def _lock_playbooks(comparisons: Sequence[Comparison], by: Person) -> None:
     for comparison in ordered:
         if comparison.latest:
             review.lock_open_requests(comparison.latest)
-    for comparison in ordered:
-        if comparison.definition:
-            playbook = lifecycle.get_or_create_playbook(by.organisation, comparison.definition)
+    definitions = {comparison.definition.slug: comparison.definition for comparison in ordered if comparison.definition}
+    for slug in sorted({*definitions, *deleted_slugs}):
+        if slug in definitions:
+            playbook = lifecycle.get_or_create_playbook(by.organisation, definitions[slug])
             lifecycle.lock_playbook(playbook)
+        elif deleted := Playbook.objects.filter(organisation_id=by.organisation_id, slug=slug).first():
+            lifecycle.lock_playbook(deleted)
 
 
 def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Person) -> None:
@@ -188,6 +195,10 @@ def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Pe
         revision = _save_draft(comparison, playbook, by)
     else:
         revision = previous
+    is_forced = comparison.conflict is not None
+    if is_forced or deletions.is_restored(playbook, comparison.file, checkout):
+        playbook.file_deleted_at = None
+        playbook.save(update_fields=["file_deleted_at"])
     source = _store_source(playbook, revision, comparison.file, checkout, by)
     comparison.latest = revision
 

@@ -92,4 +92,6 @@ def unlink(playbook: Playbook, *, by: Person) -> Playbook:
         raise ApplicationError(f"{playbook.name} is not managed in Git. Nothing was changed.", code="not_linked")
     record_event(events.UNLINKED, playbook, by=by, playbook=playbook.name, source=describe_source(source))
     source.delete()
+    playbook.file_deleted_at = None
+    playbook.save(update_fields=["file_deleted_at"])
     return playbook

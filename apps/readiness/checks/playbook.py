@@ -46,7 +46,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         yield _build_missing_result(context)
         return
 
-    results = [_check_selection(context, definition), _check_freezes(context)]
+    results = [_check_selection(context, definition), _check_git_file(context), _check_freezes(context)]
     problems = [result for result in results if result is not None]
     if plan:
         if plan.refusal:
@@ -109,6 +109,18 @@ def _build_selection_result(context: CheckContext, reason: str, fix: Fix) -> Che
     assert context.definition is not None
     message = f"{reason} A proposal would use “{context.definition.name}”."
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, _get_cause(context, "other_playbook"), fix)
+
+
+def _check_git_file(context: CheckContext) -> CheckResult | None:
+    """Return a problem if a proposal would use a playbook that was deleted in Git."""
+    assert context.revision is not None
+    playbook = context.revision.playbook
+    if playbook.file_deleted_at is None:
+        return None
+    message = f"A proposal would use “{playbook.name}”, which was deleted in Git."
+    url = reverse("playbooks:playbook", args=[playbook.slug])
+    fix = Fix("Restore its file, unlink it from Git, or replace it with another playbook.", url)
+    return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"playbook_deleted:{playbook.pk}", fix)
 
 
 def _check_freezes(context: CheckContext) -> CheckResult | None:

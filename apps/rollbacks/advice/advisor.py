@@ -24,7 +24,7 @@ from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import DataLoss, PlaybookKind, RollbackScope, Symptom
-from apps.playbooks.library import PublishedPlaybook, list_published
+from apps.playbooks.library import PublishedPlaybook, can_replace_deleted, list_published
 from apps.playbooks.matrix.matrix import (
     Assessment,
     MatrixRow,
@@ -83,7 +83,7 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     now = now or timezone.now()
     deadline = get_recovery_deadline(incident)
     published = list_published(incident.organisation_id)
-    definitions = [playbook.definition for playbook in published]
+    definitions = [playbook.definition for playbook in published if not playbook.file_deleted_at]
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     judgement = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
@@ -134,7 +134,17 @@ def _select_playbooks(
     ]
     service_slugs = incident.service.known_slugs
     for_service = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
-    return for_service or runnable
+    return _drop_deleted(for_service or runnable)
+
+
+def _drop_deleted(playbooks: list[PublishedPlaybook]) -> list[PublishedPlaybook]:
+    """Drop the playbooks that were deleted in Git, unless no other one safely rolls back a release."""
+    current = [playbook for playbook in playbooks if not playbook.file_deleted_at]
+    can_roll_back = any(
+        playbook.definition.kind == PlaybookKind.ROLLBACK and can_replace_deleted(playbook.definition)
+        for playbook in current
+    )
+    return current if can_roll_back else playbooks
 
 
 def _add_measured_error_rate(answers: Symptoms, incident: Incident, matrix: tuple[MatrixRow, ...]) -> Symptoms:
@@ -197,7 +207,7 @@ def _build_rollback_offers(
     policy_decisions = predict_start_policies(incident, candidates, reverted)
     return [
         _build_rollback_offer(
-            incident, playbook.definition, policy_decision, past_durations, role_labels, schema_verdict, reverted
+            incident, playbook, policy_decision, past_durations, role_labels, schema_verdict, reverted
         )
         for playbook, policy_decision in zip(rollback_playbooks, policy_decisions, strict=True)
     ]
@@ -209,7 +219,7 @@ def _get_default_inputs(definition: Definition) -> dict[str, object]:
 
 def _build_rollback_offer(
     incident: Incident,
-    definition: Definition,
+    playbook: PublishedPlaybook,
     policy_decision: PolicyDecision,
     past_durations: Mapping[str, PastDuration],
     role_labels: Mapping[str, str],
@@ -220,6 +230,7 @@ def _build_rollback_offer(
 
     Uses the playbook's optional `recovery` section where present, and otherwise infers the values from its steps.
     """
+    definition = playbook.definition
     inputs = _get_default_inputs(definition)
     condition_values = build_condition_facts(
         incident, incident.environment.live, inputs, schema_verdict.migrations, reverted
@@ -236,7 +247,7 @@ def _build_rollback_offer(
         approval_minutes = policy_decision.due_minutes or DUE_MINUTES
     return RecoveryOffer(
         strategy=RecoveryStrategy.ROLLBACK,
-        name=definition.name,
+        name=f"{definition.name} (deleted in Git)" if playbook.file_deleted_at else definition.name,
         playbook=definition.slug,
         agree_minutes=approval_minutes,
         run_minutes=estimate.minutes,

@@ -11,7 +11,7 @@ from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import get_available, preference_key, with_definitions
+from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 
 
@@ -28,7 +28,7 @@ PlaybookOptions = list[PlaybookOption]
 def list_available(incident: Incident, kind: str) -> PlaybookOptions:
     """Return the published playbooks of this kind that the environment has all connections for, default first.
 
-    Playbooks written for other services come last.
+    Playbooks written for other services come last. One that was deleted in Git gives way to a safe replacement.
     """
     available = [
         PlaybookOption(playbook, definition)
@@ -42,7 +42,15 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
         available.sort(key=lambda option: preference_key(option.definition))
     # The sort is stable, so it only moves the playbooks for other services to the end.
     available.sort(key=lambda option: not option.definition.fits.includes_service(incident.service.known_slugs))
+    if available and available[0].playbook.file_deleted_at:
+        available.sort(key=lambda option: not _is_replacement(option, incident))
     return available
+
+
+def _is_replacement(option: PlaybookOption, incident: Incident) -> bool:
+    if option.playbook.file_deleted_at or not can_replace_deleted(option.definition):
+        return False
+    return option.definition.fits.includes_service(incident.service.known_slugs)
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:

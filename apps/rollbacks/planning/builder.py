@@ -225,6 +225,8 @@ def _check_providers(
         observation_findings = observe_all(readings)
     _require_feasible(readings)
     observation_findings += _list_message_warnings(readings)
+    if proposal_input.revision.playbook.file_deleted_at:
+        observation_findings.append({"level": "warning", "text": "This playbook was deleted in Git."})
     return [*list_runner_warnings(environment, steps), *target_warnings, *precondition_findings, *observation_findings]
 
 

@@ -236,7 +236,7 @@ def _build_context(
     facts = _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
     return {
         **context,
-        "stale_reasons": upkeep.list_current_stale_reasons(playbook),
+        "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
         "steps": preview_steps(definition, facts),
         "inputs": _build_input_fields(incident, definition, form),
         "approval_preview": _preview_approval(playbook, definition, incident, request.person, inputs, reverted),

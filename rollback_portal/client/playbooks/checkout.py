@@ -77,6 +77,16 @@ class Checkout:
                 return True
         return False
 
+    def has_deleted(self, source: Source) -> bool:
+        """Return True if the commit lacks the pushed file. A sparse checkout or a local deletion does not count."""
+        path = source["path"]
+        # A file that was pushed before it was committed may never have been in Git.
+        if source["has_uncommitted_changes"] and not _query_git(self.root, "rev-list", "-1", "HEAD", "--", path):
+            return False
+        if not self.has_git:
+            return not (self.root / path).exists()
+        return _run_git(self.root, "ls-tree", "HEAD", "--", path) == b""
+
     def _is_ancestor(self, commit: str, *, of: str) -> bool:
         return _run_git(self.root, "merge-base", "--is-ancestor", commit, of) is not None
 

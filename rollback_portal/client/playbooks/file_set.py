@@ -86,6 +86,24 @@ class FileSet:
                 missing.append({"slug": slug, "path": last_push["path"]})
         return missing
 
+    def list_deleted_slugs(self) -> list[str]:
+        """Return the missing playbooks whose deletion is committed, and not yet known to the portal."""
+        slugs = []
+        for missing in self.list_missing():
+            source = self.remotes[missing["slug"]]["source"]
+            if source is None or "deleted_at" not in source:  # older portals do not track deletions
+                continue
+            if not source["deleted_at"] and self._is_deletion_committed(source):
+                slugs.append(missing["slug"])
+        return slugs[:MAX_FILES]
+
+    def _is_deletion_committed(self, source: Source) -> bool:
+        if self.checkout.contains_push(source) is False:  # this branch may never have had the file
+            return False
+        if file := self.files.get(source["path"]):  # it now has another slug
+            return not self.checkout.has_uncommitted_changes(file)
+        return self.checkout.has_deleted(source)
+
     def _is_in_folders(self, source: Source) -> bool:
         path = self.checkout.root / source["path"]
         is_inside = any(path.is_relative_to(folder.resolve()) for folder in self.folders)

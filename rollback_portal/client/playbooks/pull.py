@@ -138,6 +138,8 @@ def _plan_creation(remote: RemoteFile, path: Path, checkout: Checkout, *, is_req
         if remote["retired_at"]:
             return Outcome("skipped", "The playbook is retired.")
         last_push = remote["source"]
+        if last_push and last_push.get("deleted_at"):
+            return Outcome("skipped", "The playbook was deleted in Git.")
         if location := _find_other_location(last_push, path.parent, checkout):
             return Outcome("skipped", f"The playbook is managed in {location}.")
     if path.exists() or path.is_symlink():

@@ -90,8 +90,11 @@ def push(portal: PortalClient, args: Namespace) -> Report:
             problem = {"status": 422, "code": "invalid_files", "detail": "Some files have errors. Nothing was changed."}
             entries = _compare(portal, file_set)
             return _report_rejection(file_set, problem, entries)
+        request = file_set.build_request() | options
+        if deleted_slugs := file_set.list_deleted_slugs():
+            request["deleted"] = deleted_slugs
         try:
-            response = portal.post("/playbook-files/pushes", file_set.build_request() | options)
+            response = portal.post("/playbook-files/pushes", request)
         except RejectedError as rejection:
             if "files" not in rejection.problem:
                 raise

@@ -1,0 +1,48 @@
+"""Marks the playbooks whose files were deleted in Git. They are not retired, because one may be the only way back."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from apps.accounts.models import Person
+from apps.core.clock import database_now
+from apps.playbooks import events
+from apps.playbooks.git import sources
+from apps.playbooks.git.conflicts import is_older_commit
+from apps.playbooks.git.files import Checkout, PlaybookFile
+from apps.playbooks.models import GitSource, Playbook
+from apps.timeline.audit_log import record_event
+
+
+def mark_deleted(slugs: Collection[str], checkout: Checkout, *, by: Person) -> None:
+    """Mark the locked playbooks with these slugs, except those last pushed from a newer commit or elsewhere."""
+    unmarked = GitSource.objects.filter(
+        organisation_id=by.organisation_id, playbook__slug__in=slugs, playbook__file_deleted_at=None
+    )
+    for source in unmarked.select_related("playbook"):
+        if not _follows_last_push(source, checkout):
+            continue
+        now = database_now()
+        playbook = source.playbook
+        playbook.file_deleted_at = min(checkout.committed_at or now, now)
+        playbook.save(update_fields=["file_deleted_at"])
+        commit = checkout.commit[: sources.SHORT_COMMIT_LENGTH]
+        record_event(events.FILE_DELETED, playbook, by=by, playbook=playbook.name, path=source.path, commit=commit)
+
+
+def is_restored(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> bool:
+    """Return True if the playbook's deleted file was committed again. Repeating an old CI job does not count."""
+    source = sources.find_source(playbook)
+    if playbook.file_deleted_at is None or source is None or file.has_uncommitted_changes:
+        return False
+    if checkout.committed_at and checkout.committed_at < playbook.file_deleted_at:
+        return False
+    return _follows_last_push(source, checkout)
+
+
+def _follows_last_push(source: GitSource, checkout: Checkout) -> bool:
+    if source.repository and not sources.is_same_repository(source, checkout.repository):
+        return False
+    if not checkout.commit or checkout.commit == source.commit:
+        return False
+    return not is_older_commit(source, checkout)
