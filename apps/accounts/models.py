@@ -168,6 +168,11 @@ class Person(OrganisationRow):
         return self.membership == Membership.INVITED
 
     @property
+    def name_with_status(self) -> str:
+        """The name to show on unfinished work, which says so if the person has been deactivated."""
+        return self.name if self.active or self.is_invited else f"{self.name} (deactivated)"
+
+    @property
     def has_password(self) -> bool:
         """Whether the person can sign in with a password."""
         return self.user is not None and self.user.has_usable_password()

@@ -54,6 +54,7 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
     hint: str
     role: str | None = Field(description="The slug of the role that it is assigned to.")
     owner: IncidentParticipant | None
+    is_owner_deactivated: bool
     due_at: rest_api.PreciseTimestamp | None
     state: ItemState
     completion: Annotated[ChecklistCompletion | None, rest_api.Formerly("ticked")] = Field(
@@ -71,6 +72,7 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
             hint=item.hint,
             role=item.role or None,
             owner=IncidentParticipant.model_validate(item.owner) if item.owner else None,
+            is_owner_deactivated=item.owner is not None and not item.owner.active,
             due_at=item.due_at,
             state=cast(ItemState, item.state),
             completion=ChecklistCompletion.model_validate(completion) if completion else None,

@@ -64,7 +64,7 @@ class Item(OrganisationRow):
     def assignee_label(self) -> str:
         """The owner's name, else the role's name, or an empty string if unassigned."""
         if self.owner:
-            return self.owner.name
+            return self.owner.name_with_status if self.state == "open" else self.owner.name
         role_name: str | None = getattr(self, "role_name", None)  # annotated by ItemManager
         return role_name or self.role.replace("-", " ")
 

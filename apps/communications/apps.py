@@ -20,6 +20,7 @@ class CommunicationsConfig(AppConfig):
         self._register_status_page_tasks()
         self._register_page_hooks()
         self._register_erasure_hooks()
+        self._register_archive_blockers()
 
     def _register_approval_hooks(self) -> None:
         """Register the handlers for decided approval requests."""
@@ -221,6 +222,12 @@ class CommunicationsConfig(AppConfig):
 
         register_follow_up_source(posting.iter_commitments)
         register_follow_up_source(playbook_messages.iter_commitments)
+
+    def _register_archive_blockers(self) -> None:
+        from apps.communications.maintenance import archive_blockers
+        from apps.deployments.archiving import register_archive_blocker
+
+        register_archive_blocker(archive_blockers.list_unfinished_maintenance)
 
     def _register_erasure_hooks(self) -> None:
         """Register what to remove when a person is erased or their credentials are revoked."""

@@ -244,7 +244,8 @@ def resolve_rule_fields(request: Request, body: NewAlertRule) -> dict[str, Any]:
     """Return the body as arguments for `alert_rules.build_rule`. Raises InvalidInputError for an unknown reference."""
     connection = None
     if body.connection:
-        connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
+        connections = Connection.objects.active_in(request.organisation)
+        connection = rest_api.resolve_reference(connections, request, "connection", pk=body.connection)
     return {
         "environment": _resolve_environment(request, body),
         "connection": connection,

@@ -72,7 +72,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             field="every_minutes",
         )
     revision = watch.playbook.published
-    if watch.ended_at or revision is None:
+    if watch.ended_at or watch.playbook.retired_at or revision is None:
         raise ApplicationError("This playbook's triggers are no longer monitored. No approval was requested.")
     if reason := get_ineligible_reason(get_definition(revision)):
         raise ApplicationError(f"{reason} No approval was requested.", code="never_by_itself")
@@ -155,6 +155,8 @@ def find_in_force(watch: Watch) -> PreApproval | None:
         return None
     if pre_approval.until <= database_now():
         return None
+    if not pre_approval.approval_request.requester.active:  # nothing can be proposed on their behalf
+        return None
     return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
 
 
@@ -176,6 +178,8 @@ def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> s
         return "This pre-approval does not cover it. Revoke it and request a new one to include it."
     if watch.playbook.retired_at:
         return "The playbook is retired."
+    if watch.playbook.file_deleted_at:
+        return "The playbook was deleted in Git."
     # If a user has set a trigger to "off" or "suggest", verification of the same metric must not bypass that choice.
     triggers = get_definition(pre_approval.revision).triggers
     modes = [watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers]
@@ -209,6 +213,8 @@ def start_rollback(proposal: Proposal) -> None:
     assert pre_approval is not None
     if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
         raise ApplicationError("A rollback has already run for this incident.")
+    if rollback.revision.playbook.file_deleted_at:
+        raise ApplicationError("The playbook was deleted in Git.")
     grant_start(rollback, pre_approval)
 
 

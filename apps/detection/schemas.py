@@ -45,7 +45,10 @@ class MonitorTrigger(ResponseSchema):
 class MonitorPreApproval(ResponseSchema):
     """Advance approval for a monitor to start a rollback automatically."""
 
-    state: str = Field(description="`asked` (pending), `armed` (active), `over` (expired or outdated), or empty (void)")
+    state: str = Field(
+        description="`asked` (pending), `armed` (active), `suspended` (see the monitor's `warning`), "
+        "`over` (expired or outdated), or empty (void)"
+    )
     approval_request: Annotated[UUID, Formerly("question")] = Field(description="ID of the approval request")
     revision: int = Field(description="Number of the pre-approved playbook revision")
     approved_by: Annotated[str, Formerly("agreed_by")] = Field(description="The approvers' names")
@@ -82,6 +85,7 @@ class MonitorResponse(ResponseSchema):
         description="When the triggers were last evaluated"
     )
     problem: str = Field(description="Why the last proposal failed")
+    warning: str = Field(description="Set if it depends on a retired or deleted playbook, or on a deactivated user")
     triggers: list[MonitorTrigger]
     pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
 
@@ -97,6 +101,7 @@ class MonitorResponse(ResponseSchema):
             proposes_as=watch.person.name,
             checked_at=watch.checked_at,
             problem=watch.problem,
+            warning=summary.warning,
             triggers=[MonitorTrigger.from_summary(trigger) for trigger in summary.triggers],
             pre_approval=MonitorPreApproval.from_summary(summary),
         )

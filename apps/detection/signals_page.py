@@ -70,10 +70,11 @@ class WatchSummary:
     watch: Watch
     triggers: Sequence[TriggerSummary]
     pre_approval: PreApproval | None
-    state: str  # armed, asked, over, or "" if not requested
+    state: str  # armed, asked, suspended, over, or "" if not requested
     approver_names: str
     ineligible_reason: str
     permission: PermissionResult
+    warning: str
 
     @property
     def pk(self) -> UUID:
@@ -138,15 +139,41 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
 
 def _build_summary(watch: Watch, pre_approval: PreApproval | None, person: Principal, now: datetime) -> WatchSummary:
     published = watch.playbook.published
+    state = _get_pre_approval_state(watch, pre_approval, now)
+    active_pre_approval = pre_approval if state == "armed" else None
+    warning = _get_warning(watch, active_pre_approval)
     return WatchSummary(
         watch=watch,
         triggers=summarise_triggers(watch),
         pre_approval=pre_approval,
-        state=_get_pre_approval_state(watch, pre_approval, now),
+        state="suspended" if active_pre_approval and warning else state,
+        warning=warning,
         approver_names=format_approver_names(pre_approval.approval_request) if pre_approval else "",
         ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",
         permission=may(person, PROPOSE, watch.environment),
     )
+
+
+def _get_warning(watch: Watch, active_pre_approval: PreApproval | None) -> str:
+    """Return how a removed playbook or user keeps the watch from working as configured, or ""."""
+    if watch.playbook.retired_at:
+        return "The playbook is retired, so its triggers are not monitored."
+    approval_request = active_pre_approval.approval_request if active_pre_approval else None
+    has_active_requester = approval_request is not None and approval_request.requester.active
+    if not watch.person.active and not has_active_requester:
+        return (
+            f"{watch.person.name} is deactivated, so no rollback can be proposed. Disable monitoring and enable it "
+            "again to take it over."
+        )
+    if watch.playbook.file_deleted_at:
+        return "The playbook was deleted in Git, so each rollback requires approval."
+    if approval_request is None:
+        return ""
+    approvers = [vote.person for vote in approval_request.votes.all() if vote.withdrawn_at is None]
+    for person in (approval_request.requester, *approvers):
+        if not person.active:
+            return f"{person.name} is deactivated. Revoke the pre-approval and request a new one."
+    return ""
 
 
 def _get_pre_approval_state(watch: Watch, pre_approval: PreApproval | None, now: datetime) -> str:

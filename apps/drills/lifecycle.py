@@ -75,11 +75,14 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
             "environment."
         )
     playbook = lock_playbook(playbook)
+    if playbook.retired_at:
+        raise ApplicationError(f"“{playbook.name}” is retired. The drill was not started.", code="retired")
     _require_isolated_from_production(playbook, environment)
     # Reuse the playbook's open drill, if any. Those with a `schedule` are unattended and start by themselves.
     drill = Drill.objects.filter(playbook=playbook, schedule=None, state__in=sorted(OPEN_STATES)).first()
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=timezone.localdate())
-    drill.leader = drill.leader or by
+    if drill.leader is None or not drill.leader.active:
+        drill.leader = by
     return begin(drill, by=by, environment=environment)
 
 

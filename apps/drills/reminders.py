@@ -32,13 +32,17 @@ def list_follow_ups(organisation_id: UUID) -> list[DueItem]:
     """Return the drills planned for the next few days as follow-ups. Drills without a leader are omitted."""
     until = timezone.localdate() + REMINDER_LEAD_TIME
     drills = Drill.objects.filter(
-        organisation_id=organisation_id, state="planned", leader__isnull=False, day__lte=until
+        organisation_id=organisation_id,
+        state="planned",
+        leader__isnull=False,
+        day__lte=until,
+        playbook__retired_at=None,
     )
     return [
         DueItem(
             f"Drill: {drill.playbook.name}",
             _get_start_time(drill.day, drill.organisation),
-            drill.leader.name,
+            drill.leader.name_with_status,
             _get_list_url(),
         )
         for drill in drills.select_related("playbook", "leader", "organisation")

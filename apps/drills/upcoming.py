@@ -31,8 +31,9 @@ class UpcomingDrill:
 
     @property
     def leader(self) -> Person | None:
-        """The assigned leader, if any."""
-        return self.drill.leader if self.drill else None
+        """The assigned leader, unless they have been deactivated."""
+        leader = self.drill.leader if self.drill else None
+        return leader if leader and leader.active else None
 
     def is_overdue(self, today: date) -> bool:
         """Return True if its date has passed and it has not started."""

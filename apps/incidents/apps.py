@@ -25,6 +25,7 @@ class IncidentsConfig(AppConfig):
         )
 
         self._register_stream_topics()
+        self._register_deactivation_handlers()
         register_search_source(ResultKind.INCIDENT, search.search_incidents, has_suggestions=True)
 
         register_archive_blocker(archive_blockers.list_open_incidents)
@@ -34,6 +35,19 @@ class IncidentsConfig(AppConfig):
 
         # Pages: an incident's follow-ups.
         commitments.register_follow_up_source(commitments.iter_acknowledgements)
+
+    def _register_deactivation_handlers(self) -> None:
+        from apps.core.periodic_tasks import register_periodic_task
+        from apps.incidents import deactivated_commanders
+        from apps.timeline.audit_log import event_recorded
+
+        event_recorded.connect(deactivated_commanders.on_event_recorded, dispatch_uid="incidents.commanders")
+        register_periodic_task(
+            "unassign deactivated commanders",
+            deactivated_commanders.unassign_all,
+            interval_seconds=60,
+            due=[deactivated_commanders.get_affected_incidents],
+        )
 
     def _register_stream_topics(self) -> None:
         """Register one incident event stream for each audience. `concerns` selects the events that it receives."""

@@ -14,6 +14,9 @@ MOVED = register_event_kind("incident.moved", "{actor} moved the incident to {en
 COMMANDER_UNASSIGNED = register_event_kind(
     "incident.commander_unassigned", "{name} is no longer the commander, because they have no access after the move"
 )
+COMMANDER_DEACTIVATED = register_event_kind(
+    "incident.commander_deactivated", "{name} is no longer the commander, because they were deactivated"
+)
 ENVIRONMENT_ADDED = register_event_kind(
     "incident.environment_added", "{actor} added {environment} to the affected environments"
 )

@@ -7,6 +7,7 @@ from datetime import date, timedelta
 import pytest
 from django.utils import timezone
 
+from apps.accounts.lifecycle import deactivate_person
 from apps.communications.models import Notification
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.dashboard.due_items import list_due_items
@@ -17,6 +18,7 @@ from apps.drills.step_times import list_run_timings
 from apps.drills.upcoming import list_upcoming
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
+from apps.playbooks import upkeep
 from apps.playbooks.definition.drill_dates import add_drill_interval
 from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop
@@ -189,3 +191,18 @@ def test_api_lists_drill_with_recorded_outcome(api_client_for, ian, playbook):
     closed = api.post(f"/drills/{drill['id']}/outcome", {"outcome": "worked", "lessons": "Keep the key at hand."})
     assert closed.json()["outcome"] == "worked"
     assert closed.json() in api.get("/drills").json()["items"]
+
+
+def test_drill_of_a_deactivated_leader_has_no_leader(playbook, ian):
+    lifecycle.plan(playbook, by=ian, day=timezone.localdate(), leader=ian)
+    deactivate_person(ian, by=SYSTEM)
+    assert [upcoming.leader for upcoming in list_upcoming(ian.organisation) if upcoming.drill] == [None]
+
+
+def test_drill_of_a_retired_playbook_is_not_due_and_cannot_start(playbook, staging, ian):
+    lifecycle.plan(playbook, by=ian, day=timezone.localdate(), leader=ian)
+    upkeep.retire(playbook, by=SYSTEM, reason="Replaced")
+    assert reminders.list_follow_ups(ian.organisation_id) == []
+    with pytest.raises(ApplicationError) as raised:
+        lifecycle.start(playbook, by=ian, environment=staging)
+    assert raised.value.code == "retired"

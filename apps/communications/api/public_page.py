@@ -53,7 +53,10 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
         component_names[environment.pk] = name
     email_connection = None
     if body.email_connection:
-        email_connection = rest_api.resolve_reference(Connection, request, "email_connection", pk=body.email_connection)
+        connections = Connection.objects.active_in(request.organisation)
+        email_connection = rest_api.resolve_reference(
+            connections, request, "email_connection", pk=body.email_connection
+        )
 
     public_page.configure(
         request.organisation,

@@ -47,7 +47,7 @@ def list_notification_rules(
 ) -> rest_api.Page[NotificationRuleResponse]:
     """Active rules, oldest first."""
     may(request.actor, ADMINISTER).raise_if_denied()
-    active_routes = Route.objects.filter(retired_at=None).select_related("service", "client")
+    active_routes = Route.objects.filter(retired_at=None).select_related("service", "client", "connection")
     visible_routes = filter_visible_to(active_routes, request.actor)
     return rest_api.paginate(request, visible_routes, order="id", render=NotificationRuleResponse.from_model)
 
@@ -58,7 +58,8 @@ def create_notification_rule(request: Request, body: NewNotificationRule) -> Sta
     """Takes effect from the next update."""
     rest_api.require_scope(request, rest_api.ADMIN)
     fields = body.model_dump(exclude={"connection", "service", "client"})
-    connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
+    connections = Connection.objects.active_in(request.organisation)
+    connection = rest_api.resolve_reference(connections, request, "connection", pk=body.connection)
     service = None
     if body.service:
         service = rest_api.resolve_reference(Service, request, "service", slug__or_former=body.service)

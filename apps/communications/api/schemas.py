@@ -25,6 +25,7 @@ from apps.communications.models import (
     Subscription,
     Update,
 )
+from apps.communications.notifications.route_warnings import get_route_warning
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.status_page.logo import get_logo_path
 from apps.incidents.models import Incident
@@ -251,6 +252,7 @@ class NotificationRuleResponse(ResponseSchema):
     only_visible: bool = Field(description="Whether the rule applies only to incidents that customers can see")
     service: str | None = Field(description="Service slug")
     client: str | None = Field(description="Client name")
+    warning: str = Field(description="Set if its connection or client was removed, or its service is archived")
 
     @classmethod
     def from_model(cls, route: Route) -> Self:
@@ -264,6 +266,7 @@ class NotificationRuleResponse(ResponseSchema):
             only_visible=route.only_visible,
             service=route.service.slug if route.service else None,
             client=route.client.name if route.client else None,
+            warning=get_route_warning(route),
         )
 
 

@@ -343,4 +343,5 @@ def _resolve_source(request: Request, service: Service, name: str | None) -> Env
 
 
 def _resolve_connection(request: Request, role: str, connection_id: str) -> Connection:
-    return rest_api.resolve_reference(Connection, request, f"connections.{role}", pk=connection_id)
+    connections = Connection.objects.active_in(request.organisation)
+    return rest_api.resolve_reference(connections, request, f"connections.{role}", pk=connection_id)

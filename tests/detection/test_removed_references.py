@@ -1,0 +1,88 @@
+"""Monitors, recommendations and readiness reflect a removed playbook or user."""
+
+import pytest
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.lifecycle import deactivate_person
+from apps.deployments.models import Environment
+from apps.detection import signals_page
+from apps.detection.models import Watch
+from apps.playbooks import upkeep
+from apps.playbooks.models import Playbook
+from apps.readiness import evaluation
+from apps.rollbacks.advice import advisor
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.available_playbooks import select_default
+from apps.timeline.audit_log import SYSTEM
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.playbooks.conftest import browser_for
+from tests.rollbacks.conftest import ONLY_HOSTING
+
+FLAGS_ONLY = """
+version: 1
+slug: flags-only
+name: Flags only
+keeps_release: true
+approvals: {any_of: [founder]}
+steps: [{name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}]
+"""
+
+
+def list_offers(incident):
+    assessment = advisor.assess_incident(incident, advisor.get_default_answers(incident))
+    return [option.offer for option in assessment.advice.options if option.offer.playbook]
+
+
+def assert_suspended(scenario):
+    summary = signals_page.summarise_watch(Watch.objects.get(), scenario.cleo)
+    assert summary.state == "suspended"
+    assert summary.warning in browser_for(scenario.cleo).get(reverse("detection:automatic_rollbacks")).text
+
+
+def test_deleted_playbook_gives_way_to_another(scenario):
+    scenario.publish(ONLY_HOSTING)
+    scenario.publish(ONLY_HOSTING.replace("slug: ", "slug: other-"))
+    slug = select_default(scenario.incident).playbook.slug
+    Playbook.objects.filter(slug=slug).update(file_deleted_at=timezone.now())
+    assert select_default(scenario.incident).playbook.slug != slug
+    assert slug not in [offer.playbook for offer in list_offers(scenario.incident)]
+
+
+def test_last_playbook_stays_usable_with_warnings(scenario):
+    scenario.publish(ONLY_HOSTING)
+    Playbook.objects.update(file_deleted_at=timezone.now())
+    scenario.publish(FLAGS_ONLY)
+    assert any(offer.name.endswith("(deleted in Git)") for offer in list_offers(scenario.incident))
+    results = evaluation.evaluate(Environment.objects.get(pk=scenario.environment.pk))
+    assert any(result.cause.startswith("playbook_deleted:") for result in results)
+    form = browser_for(scenario.rae).get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})
+    assert "Its file was deleted in Git." in form.text
+
+
+def test_deleted_playbook_needs_approval(calm_scenario, watch):
+    pre_approve(calm_scenario, watch)
+    Playbook.objects.update(file_deleted_at=timezone.now())
+    assert_suspended(calm_scenario)
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    rollback = Rollback.objects.get()
+    assert rollback.state == "awaiting_approval"
+    page = browser_for(calm_scenario.cleo).get(reverse("rollbacks:detail", args=[rollback.pk]))
+    assert "This playbook was deleted in Git." in page.text
+
+
+def test_retired_playbook_suspends_its_pre_approval(calm_scenario, watch):
+    pre_approve(calm_scenario, watch)
+    upkeep.retire(watch.playbook, by=SYSTEM, reason="Replaced")
+    assert_suspended(calm_scenario)
+
+
+@pytest.mark.parametrize("participant", ["rae", "ava"], ids=["requester", "approver"])
+def test_deactivation_suspends_the_pre_approval(calm_scenario, watch, participant):
+    pre_approve(calm_scenario, watch)
+    file_reports(calm_scenario)
+    deactivate_person(getattr(calm_scenario, participant), by=SYSTEM)
+    assert_suspended(calm_scenario)
+    poll_watch_now(watch)
+    assert not Rollback.objects.exclude(state="awaiting_approval").exists()

@@ -1,0 +1,30 @@
+"""Unfinished work does not look assigned once its user is deactivated."""
+
+from django.utils import timezone
+
+from apps.accounts.lifecycle import deactivate_person
+from apps.checklists.commitments import iter_commitments
+from apps.checklists.lifecycle import add_item
+from apps.incidents import deactivated_commanders, lifecycle
+from apps.incidents.models import Incident
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from tests.incidents.factories import IncidentFactory
+
+
+def test_commander_is_unassigned_only_from_open_incidents(environment, ian, django_capture_on_commit_callbacks):
+    open_incident, resolved_incident = IncidentFactory.create_batch(2, environment=environment)
+    Incident.objects.update(commander=ian)
+    lifecycle.resolve(resolved_incident, by=ian)
+    with django_capture_on_commit_callbacks(execute=True):
+        deactivate_person(ian, by=SYSTEM)
+    assert Incident.objects.get(commander=None) == open_incident
+    assert Event.objects.get(kind="incident.commander_deactivated").incident_id == open_incident.pk
+    assert deactivated_commanders.unassign_all() == 0
+
+
+def test_follow_up_marks_its_deactivated_owner(environment, ian):
+    incident = IncidentFactory(environment=environment)
+    add_item(incident, "Actions", by=ian, text="Add an alert", owner=ian, due_at=timezone.now())
+    deactivate_person(ian, by=SYSTEM)
+    assert [follow_up.owner for follow_up in iter_commitments(incident)] == [f"{ian.name} (deactivated)"]
