@@ -86,12 +86,6 @@ class MetricSource:
 
 def select_incidents(selection: Selection) -> QuerySet[Incident]:
     """Return the selected incidents with their durations. An incident's playbook is that of its first rollback."""
-    playbook_slugs = (
-        _get_approved_rollbacks()
-        .filter(build_incident_filter(OuterRef("pk")))
-        .order_by("approved_at")
-        .values("revision__playbook__slug")
-    )
     # An incident that was entered after it ended counts in the month in which it ended, and has no detection time.
     first_declared_at = Least("declared_at", _select_first_duplicate_declaration("pk"))
     was_declared_while_open = Q(resolved_at=None) | Q(resolved_at__gte=first_declared_at)
@@ -109,7 +103,7 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
         incidents = incidents.filter(pk=selection.incident)
     else:
         incidents = _filter_by_selection(incidents, selection)
-    incidents = incidents.alias(playbook=Subquery(playbook_slugs[:1]))
+    incidents = incidents.alias(playbook=_select_first_playbook())
     if selection.severity:
         incidents = incidents.filter(severity=selection.severity)
     if selection.playbook:
@@ -117,13 +111,31 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     return incidents
 
 
-def _select_first_duplicate_declaration(survivor_field: str) -> Subquery:
+def _match_survivors(field: str) -> Q:
+    """Match the rows whose `field` is the ID of an incident with duplicates.
+
+    Postgres reads these IDs once. Looking for the duplicates of every row instead makes a report many times slower.
+    """
+    survivor_ids = Incident.objects.filter(merged_into__isnull=False).values("merged_into")
+    return Q((f"{field}__in", survivor_ids))
+
+
+def _select_first_playbook() -> Case:
+    """Select the playbook of the first approved rollback of the outer incident and its duplicates."""
+    slugs = _get_approved_rollbacks().order_by("approved_at").values("revision__playbook__slug")
+    own_slugs = slugs.filter(incident=OuterRef("pk"))
+    merged_slugs = slugs.filter(build_incident_filter(OuterRef("pk")))
+    return Case(When(_match_survivors("pk"), then=Subquery(merged_slugs[:1])), default=Subquery(own_slugs[:1]))
+
+
+def _select_first_duplicate_declaration(survivor_field: str) -> Case:
     """Select when the outer incident's earliest duplicate was declared, or NULL if it has none."""
     duplicates = Incident.objects.filter(merged_into=OuterRef(survivor_field))
-    return Subquery(duplicates.order_by("declared_at").values("declared_at")[:1])
+    declaration_times = duplicates.order_by("declared_at").values("declared_at")
+    return Case(When(_match_survivors(survivor_field), then=Subquery(declaration_times[:1])))
 
 
-def _has_earlier_run() -> Exists:
+def _has_earlier_run() -> Case:
     """Return whether another run of the outer run's incident was approved first.
 
     The outer query must alias `survivor_id`, and `decided_at` to the approval time of its run, or of that run's group.
@@ -131,11 +143,11 @@ def _has_earlier_run() -> Exists:
     # Comparing the group's approval time excludes the outer run's own group.
     is_ungrouped_or_in_earlier_group = Q(group=None) | Q(group__approved_at__lt=OuterRef("decided_at"))
     earlier_runs = _get_approved_rollbacks().filter(
-        is_ungrouped_or_in_earlier_group,
-        build_incident_filter(OuterRef("survivor_id")),
-        approved_at__lt=OuterRef("decided_at"),
+        is_ungrouped_or_in_earlier_group, approved_at__lt=OuterRef("decided_at")
     )
-    return Exists(earlier_runs)
+    own_runs = earlier_runs.filter(incident=OuterRef("incident"))
+    merged_runs = earlier_runs.filter(build_incident_filter(OuterRef("survivor_id")))
+    return Case(When(_match_survivors("survivor_id"), then=Exists(merged_runs)), default=Exists(own_runs))
 
 
 def _has_failed_follow_up() -> Case:
