@@ -7,16 +7,19 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db.models import Model, Q
 
+from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection import detections, events
+from apps.detection.correlation import Signal, exceeds_severity_gap
 from apps.detection.models import Alert, AlertRule
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
-from apps.incidents.scope_changes import mark_affected_again
+from apps.incidents.scope_changes import ImpactChange, mark_affected_again, set_impacts
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
@@ -33,12 +36,14 @@ class Activation:
     """An alert that takes effect under `rule`.
 
     An escalation is already part of an open incident. A restart has fired again without a resolution in between.
+    `previous_incident_id` is the incident of an earlier firing that counts as a separate outage.
     """
 
     alert: Alert
     rule: AlertRule
     is_escalation: bool = False
     is_restart: bool = False
+    previous_incident_id: UUID | None = None
 
 
 def activate(connection: Connection, activations: Sequence[Activation], now: datetime) -> None:
@@ -61,6 +66,26 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
             )
         )
         _activate_group(connection, environment, tracking_incident, group, now)
+
+
+def end_previous_outages(activations: Sequence[Activation]) -> None:
+    """End the impact of incidents that were left open after their alerts ended, now that a separate outage has begun.
+
+    Only automatically declared incidents are changed, and they stay open. Call this after saving the alerts.
+    """
+    incident_ids: dict[Environment, set[UUID]] = defaultdict(set)
+    for activation in activations:
+        if activation.previous_incident_id:
+            incident_ids[activation.rule.environment].add(activation.previous_incident_id)
+    for environment, ids in incident_ids.items():
+        incidents = Incident.objects.active().affecting(environment).filter(pk__in=ids, detected=True)
+        for incident in incidents.filter(detection__last_triggered_at=None):  # a trigger may still be met
+            # Postgres sorts a firing alert, which has no end, first.
+            last_alert = incident.alerts.filter(environment=environment).order_by("-ended_at").first()
+            if last_alert and last_alert.ended_at:
+                recovered_at = min(max(last_alert.ended_at, incident.started_at), database_now())
+                change = ImpactChange(environment, recovered=True, recovered_at=recovered_at)
+                set_impacts(incident, [change], by=SYSTEM)
 
 
 def record_alert_event(
@@ -102,8 +127,10 @@ def _activate_group(
     externally_visible = any(activation.rule.externally_visible for activation in group)
 
     incident = _lock_if_open(tracking_incident)
+    if incident and not incident.detected and exceeds_severity_gap(severity, incident.severity):
+        incident = None  # the alert joined a user's minor incident as a warning, and has become an outage
     if incident is None:
-        incident = detections.lock_open_incident(environment)
+        incident = detections.lock_matching_incident(environment, _build_signal(group))
     was_open = incident is not None
     if incident is None:
         incident = _reopen(environment, group, description, now)
@@ -127,8 +154,22 @@ def _activate_group(
     # The detection records what raised the incident. Storing a new or more severe one also pages on-call.
     has_paged = detections.upsert_detection(incident, description, severity)
     _attach_alerts(incident, group, now, has_paged=has_paged, is_urgent=is_urgent)
-    kind = events.ALERT_CHANGED if tracking_incident else events.ALERT_FIRED
+    kind = events.ALERT_CHANGED if incident == tracking_incident else events.ALERT_FIRED
     record_alert_event(kind, connection, alerts, incident=incident, url=worst.alert.url)
+
+
+def _build_signal(group: Sequence[Activation]) -> Signal:
+    """Describe a group by its most severe alerts, so that a warning cannot pull an outage into a minor incident."""
+    worst = group[0]
+    activations = [activation for activation in group if activation.rule.severity == worst.rule.severity]
+    previous_incident_ids = [activation.previous_incident_id for activation in activations]
+    return Signal(
+        worst.rule.severity,
+        started_at=_get_start_time(worst),
+        alert_names=frozenset(activation.alert.name for activation in activations),
+        alert_keys=frozenset(activation.alert.key for activation in activations),
+        previous_incident_ids=frozenset(filter(None, previous_incident_ids)),
+    )
 
 
 def _attach_alerts(

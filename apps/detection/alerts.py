@@ -24,6 +24,7 @@ from apps.deployments.models import Environment
 from apps.detection import alert_incidents, alert_storage, events
 from apps.detection.alert_incidents import Activation, record_alert_event
 from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
+from apps.detection.correlation import CORRELATION_WINDOW
 from apps.detection.detections import lock_environment
 from apps.detection.maintenance import find_maintenance
 from apps.detection.models import Alert, AlertOutcome, AlertRule
@@ -110,6 +111,8 @@ class _Batch:
         self.rules = list_rules(connection)
         self.firing: list[Alert] = []  # to be matched against the rules
         self.restarted_keys: set[str] = set()  # alerts that began again without a resolution in between
+        self.previous_firings: dict[str, Alert] = {}  # by key, for alerts whose new firing is a separate outage
+        self.ongoing_incident_ids: set[UUID | None] = set()  # those with an alert that this delivery repeats
         self.activations: list[Activation] = []  # alerts that will declare, join or escalate an incident
 
         # Each list below becomes one timeline entry: alerts suppressed by maintenance, resolved, or delivered too late.
@@ -125,7 +128,10 @@ class _Batch:
             self._resolve(row, notification)
         elif row is None:
             self.firing.append(self._create(notification))
+        elif _is_separate_outage(row, notification):
+            self._start_separate_firing(row, notification)
         elif row.ended_at is None:  # still firing
+            self.ongoing_incident_ids.add(row.incident_id)
             self._update(row, notification)
         elif self._predates_resolution(row, notification):
             self._mark_late(row, "the alert had already resolved")
@@ -141,7 +147,8 @@ class _Batch:
             self._apply_match(row, match, maintenance_titles)
 
         alert_incidents.activate(self.connection, self.activations, self.now)
-        alert_storage.save(self.rows.values(), self.now)
+        alert_storage.save([*self.previous_firings.values(), *self.rows.values()], self.now)
+        alert_incidents.end_previous_outages(self.activations)
         self._record_timeline_entries(maintenance_titles)
         return list(self.rows.values())
 
@@ -176,9 +183,30 @@ class _Batch:
 
         # An alert that is already tracked is queued again only if its new rule escalates the incident.
         if not is_tracked or _is_escalation(row.rule, rule):
-            is_restart = row.key in self.restarted_keys
-            self.activations.append(Activation(row, rule, is_escalation=is_tracked, is_restart=is_restart))
+            activation = Activation(
+                row,
+                rule,
+                is_escalation=is_tracked,
+                is_restart=row.key in self.restarted_keys,
+                previous_incident_id=self._get_previous_incident_id(row),
+            )
+            self.activations.append(activation)
         _set_match(row, match)
+
+    def _get_previous_incident_id(self, row: Alert) -> UUID | None:
+        """Return the incident of the alert's earlier outage, unless this delivery shows that it is still going on."""
+        previous = self.previous_firings.get(row.key)
+        if previous is None or previous.incident_id in self.ongoing_incident_ids:
+            return None
+        return previous.incident_id
+
+    def _start_separate_firing(self, row: Alert, notification: Notification) -> None:
+        """Store a new firing. If the previous one's resolution was lost, end it when it was last known to fire."""
+        if row.ended_at is None:
+            row.ended_at = min(row.last_received_at, notification.at or self.now)
+            row.changed_at = self.now
+        self.previous_firings[row.key] = row
+        self.firing.append(self._create(notification))
 
     def _match_rules(self) -> list[tuple[Alert, RuleMatch]]:
         """Pair each firing alert with its rule match, and lock the matched environments.
@@ -325,6 +353,16 @@ class _Batch:
 def _parse_alerts(connection: Connection, payload: Mapping[str, Any]) -> Iterable[Notification]:
     hook = registry.get_provider(connection.provider).hook
     return hook.alerts(payload) if hook else ()
+
+
+def _is_separate_outage(row: Alert, notification: Notification) -> bool:
+    """Return whether the alert fires anew long after its end or, if its resolution was lost, after its last start."""
+    if row.ended_at is None and not notification.repeats:
+        return False  # only a source that repeats alerts sends their start time, which reveals a lost resolution
+    previous_time = row.ended_at or row.began_at
+    if notification.at is None or previous_time is None:
+        return False
+    return notification.at - previous_time > CORRELATION_WINDOW
 
 
 def _is_older(time: datetime | None, other_time: datetime | None) -> bool:

@@ -1,18 +1,22 @@
-"""Raises the alarm for a signal: declares an incident, or reuses the environment's open one."""
+"""Raises the alarm for a signal: declares an incident, or joins an open one about the same problem."""
 
 from __future__ import annotations
 
 from datetime import datetime, timedelta
 
 from django.db import transaction
+from django.db.models import F, Max, Q, TextField
+from django.db.models.fields.json import KT
+from django.db.models.functions import Coalesce, Now
 
 from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
 from apps.deployments.models import Environment
 from apps.detection import events
-from apps.detection.models import IncidentDetection, UserReport
+from apps.detection.correlation import Candidate, Signal, select_incident
+from apps.detection.models import Alert, IncidentDetection, UserReport
 from apps.incidents import corrections, lifecycle
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.scope_changes import mark_affected_again
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -26,10 +30,41 @@ def lock_environment(environment: Environment) -> None:
     advisory_lock(f"alarm:{environment.pk}")
 
 
-def lock_open_incident(environment: Environment) -> Incident | None:
-    """Return the environment's latest open incident, locked so that it is not resolved while a signal joins it."""
-    incidents = Incident.objects.active().affecting(environment).order_by("-declared_at")
-    return incidents.select_for_update(no_key=True).first()
+def lock_matching_incident(environment: Environment, signal: Signal) -> Incident | None:
+    """Return the open incident that the signal joins, if any, locked so that it is not resolved in the meantime."""
+    incidents = Incident.objects.active().affecting(environment)
+    list(incidents.select_for_update(no_key=True).order_by("pk").values("pk"))  # waits for a merge in progress
+    # A second query, because that merge may have added the environment to another incident.
+    return match_incident(incidents, environment, signal)
+
+
+def match_incident(incidents: IncidentQuerySet, environment: Environment, signal: Signal) -> Incident | None:
+    """Lock the open `incidents`, and return the one that is plausibly the same problem as the signal."""
+    # Merges also lock in primary key order, which prevents deadlocks.
+    locked_incidents = incidents.select_related("detection").select_for_update(no_key=True, of=["self"]).order_by("pk")
+    candidates = [_load_candidate(incident, environment, signal) for incident in locked_incidents]
+    return select_incident(signal, candidates, database_now())
+
+
+def _load_candidate(incident: Incident, environment: Environment, signal: Signal) -> Candidate:
+    has_same_key = Q(key__in=signal.alert_keys)
+    is_same = has_same_key | Q(alert_name__in=signal.alert_names)
+    is_firing = Q(ended_at=None)
+    alerts = Alert.objects.filter(incident=incident, environment=environment)
+    alerts = alerts.annotate(alert_name=Coalesce(KT("labels__alertname"), "title", output_field=TextField()))
+    alert_times = alerts.aggregate(
+        same_alert_firing_at=Max("last_received_at", filter=is_same & is_firing),
+        same_alert_ended_at=Max("ended_at", filter=is_same),
+        other_alert_firing_at=Max("last_received_at", filter=is_firing & ~has_same_key),
+        other_alert_joined_at=Max("received_at", filter=is_firing & ~has_same_key),
+    )
+    detection = getattr(incident, "detection", None)
+    return Candidate(
+        incident,
+        detected_severity=detection.severity if detection else None,
+        last_triggered_at=detection.last_triggered_at if detection else None,
+        **alert_times,
+    )
 
 
 @transaction.atomic
@@ -42,9 +77,10 @@ def record_detection(
     began_at: datetime | None = None,
     externally_visible: bool = False,
 ) -> Incident:
-    """Escalate and return the environment's latest open incident, or declare a new one."""
+    """Escalate and return the incident that matches a trigger or a failed verification, or declare a new one."""
     lock_environment(environment)
-    incident = lock_open_incident(environment)
+    signal = Signal(severity, started_at=began_at, release_id=environment.live_id)
+    incident = lock_matching_incident(environment, signal)
     if incident is None:
         incident = declare_incident(
             environment,
@@ -58,6 +94,7 @@ def record_detection(
         mark_affected_again(incident, environment, by=SYSTEM)
     incident = escalate(incident, description=description, severity=severity, externally_visible=externally_visible)
     upsert_detection(incident, description, severity)
+    IncidentDetection.objects.filter(incident=incident).update(last_triggered_at=Now())
     return incident
 
 
@@ -116,6 +153,8 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> boo
     if not created:
         if severity >= detection.severity:  # not more severe, since P0 sorts first
             return False
+        if _was_raised_by_duplicate(incident, severity):
+            return False
         detection.severity = severity
         detection.description = description[:MAX_DESCRIPTION_LENGTH]
         detection.raised_at = database_now()  # only recently raised alarms page on-call
@@ -123,3 +162,9 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> boo
     # `told` is the event's legacy key for the description.
     record_event(events.ALARM_RAISED, detection, by=SYSTEM, incident=incident, told=description)
     return True
+
+
+def _was_raised_by_duplicate(incident: Incident, severity: str) -> bool:
+    """Return whether a duplicate that was still open when it was merged already pages for at least this severity."""
+    duplicates = incident.duplicates.filter(resolved_at=F("closed_at"))  # a merge resolves and closes at once
+    return duplicates.filter(detection__severity__lte=severity).exists()

@@ -144,6 +144,7 @@ class IncidentDetection(OrganisationRow):
     description = models.CharField(max_length=500, db_column="told")
     severity = models.CharField(max_length=2)
     raised_at = models.DateTimeField(db_default=Now(), editable=False)
+    last_triggered_at = models.DateTimeField(null=True)  # when a trigger or a failed verification last reported it
     confirmed = models.BooleanField(null=True, db_column="right")
     reviewed_by = TenantForeignKey("accounts.Person", null=True, related_name="+", db_column="judged_by_id")
     reviewed_at = models.DateTimeField(null=True, db_column="judged_at")

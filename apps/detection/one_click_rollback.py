@@ -11,7 +11,8 @@ from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host_polling
-from apps.detection.detections import lock_environment
+from apps.detection.correlation import Signal
+from apps.detection.detections import lock_environment, match_incident
 from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
 from apps.incidents import lifecycle, release_evidence, scope
 from apps.incidents.models import Incident, IncidentQuerySet, Severity
@@ -88,15 +89,20 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
 
 @transaction.atomic
 def _open_incident(failure: VerificationFailure, environment: Environment, by: Person) -> Incident:
-    """Return the environment's open incident, or declare one. Blame the failed deployment if nothing is suspected."""
+    """Return the matching open incident, or declare one. Blame the failed deployment if nothing is suspected."""
     lock_environment(environment)
-    incident = _filter_open_incidents(by, environment).select_for_update(no_key=True).first()
+    severity = Severity.P1 if environment.is_production else Severity.P3
+    signal = Signal(severity, started_at=environment.live_since, release_id=failure.deployment.pk)
+    open_incidents = _filter_open_incidents(by, environment)
+    incident = match_incident(open_incidents, environment, signal)
+    if incident is None and not may_declare(by, environment):
+        incident = open_incidents.first()  # an imperfect match must not block the rollback
     if incident is None:
         incident = lifecycle.declare(
             environment.organisation,
             by=by,
             title=failure.title,
-            severity=Severity.P1 if environment.is_production else Severity.P3,
+            severity=severity,
             service=environment.service,
             environment=environment,
             summary=failure.summary,

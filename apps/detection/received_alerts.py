@@ -148,7 +148,7 @@ def list_history(alert: Alert) -> list[HistoryEntry]:
     if alert.began_at:
         entries.append(HistoryEntry(alert.began_at, "started", "Started, according to the source"))
     if alert.ended_at:
-        entries.append(HistoryEntry(alert.ended_at, "resolved", "Resolved by the source"))
+        entries.append(HistoryEntry(alert.ended_at, "resolved", "Resolved"))
     else:
         if alert.changed_at:
             entries.append(HistoryEntry(alert.changed_at, "changed", "Labels last changed"))

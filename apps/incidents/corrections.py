@@ -10,7 +10,8 @@ from django.db import transaction
 
 from apps.accounts.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents import events, incident_fields, scope
+from apps.deployments import validation
+from apps.incidents import events, impact_history, incident_fields, scope
 from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
 from apps.timeline.audit_log import record_event
@@ -34,31 +35,61 @@ FIELD_LABELS = {
 
 
 @transaction.atomic
-def correct(incident: Incident, *, by: Actor, **fields: Any) -> Incident:
+def correct(incident: Incident, *, by: Actor, impact_started_at: datetime | None = None, **fields: Any) -> Incident:
     """Update the given fields (keys of `FIELD_CLEANERS`), even after the incident is resolved.
 
+    `impact_started_at` applies the current severity, visibility and environments from that time.
     Idempotent, and sends no email. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` for an end time
     on an open incident.
     """
     incident = scope.lock(incident)
     may_lead(by, incident).raise_if_denied()
+    _correct_fields(incident, fields, by)
+    if impact_started_at:
+        _correct_impact_start(incident, impact_started_at, by)
+    return incident
+
+
+def _correct_impact_start(incident: Incident, since: datetime, by: Actor) -> None:
+    since = validation.clean_timestamp(since, "impact_started_at")
+    if incident.started_at.replace(second=0, microsecond=0) <= since < incident.started_at:
+        since = incident.started_at  # forms have no seconds
+    last_change = incident.impact_changed_at or incident.started_at
+    if since == last_change:
+        return
+    if not incident.started_at <= since < last_change:
+        raise InvalidInputError(
+            f"Enter a time between the incident's start ({format_value(incident.started_at)}) and the last change of "
+            f"its impact ({format_value(last_change)}). Nothing was changed.",
+            field="impact_started_at",
+        )
+    impact_history.backdate(incident, since)
+    changes = f"the start of the current impact to {format_value(since)}"
+    record_event(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes=changes)
+
+
+def _correct_fields(incident: Incident, fields: Mapping[str, Any], by: Actor) -> None:
     if "resolved_at" in fields:
         _validate_end_time_change(incident, fields["resolved_at"])
     new_values = {name: FIELD_CLEANERS[name](value) for name, value in fields.items()}
     changed_fields = [name for name, value in new_values.items() if getattr(incident, name) != value]
     if not changed_fields:
-        return incident
+        return
     affects_approval_rules = any(name in RULE_FIELDS for name in changed_fields)
     if affects_approval_rules:
         may_reassess(by, incident).raise_if_denied()
 
+    becomes_visible = new_values.get("externally_visible") and not incident.externally_visible
+    if becomes_visible and not incident.resolved_at:
+        impact_history.checkpoint(incident, becomes_visible=True)
     old_values = {name: getattr(incident, name) for name in changed_fields}
     for name in changed_fields:
         setattr(incident, name, new_values[name])
     _validate_changed_times(incident, changed_fields)
     incident.save(update_fields=changed_fields)
+    if "started_at" in changed_fields:
+        impact_history.correct_start(incident)
     _record_corrections(incident, old_values, by)
-    return incident
 
 
 def _validate_changed_times(incident: Incident, changed_fields: list[str]) -> None:

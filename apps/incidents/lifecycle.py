@@ -21,7 +21,16 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.locks import advisory_lock
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
-from apps.incidents import environment_status, events, incident_fields, next_step, release_evidence, scope, terms
+from apps.incidents import (
+    environment_status,
+    events,
+    impact_history,
+    incident_fields,
+    next_step,
+    release_evidence,
+    scope,
+    terms,
+)
 from apps.incidents.affected import mark_affected
 from apps.incidents.commitments import list_open_follow_ups
 from apps.incidents.corrections import format_value
@@ -59,7 +68,7 @@ def declare(
 
     - `started_at` defaults to now.
     - `resolved_at` records a past incident: it is created resolved, and no one is notified.
-    - `detected` means that monitoring declared it. An environment can have only one such open incident.
+    - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
 
     Raises `ForbiddenError` or `InvalidInputError`.
@@ -93,6 +102,7 @@ def declare(
     record_event(events.DECLARED, incident, by=by, incident=incident, severity=incident.severity, title=incident.title)
     if environments:
         set_impacts(incident, environments, by=by)
+        impact_history.save(incident, [], changed_at=None)  # these environments were affected from the start
     if components or clients:
         mark_affected(incident, by=by, components=components, clients=clients, impacts=component_impacts)
     if resolved_at:
@@ -179,8 +189,13 @@ def change_severity(
             record_event(events.SEVERITY_CONFIRMED, incident, details, by=by, incident=incident, severity=new_severity)
         return incident
     may_reassess(by, incident).raise_if_denied()  # severity determines who must approve unfinished rollbacks
+    if not incident.resolved_at:
+        impact_history.checkpoint(incident)
     incident.severity = new_severity
     incident.save(update_fields=["severity"])
+    if incident.resolved_at:  # a correction, which applies to the whole incident
+        environment_ids = [row.environment_id for row in scope.list_affected(incident) if not row.impact]
+        impact_history.correct_impact(incident, environment_ids)
     record_event(
         events.SEVERITY_CHANGED, incident, details, by=by, incident=incident, before=old_severity, after=new_severity
     )
@@ -335,16 +350,8 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
         raise ApplicationError(f"{incident.reference} is already open. Nothing was changed.", state=incident.state)
     for environment in scope.get_environments(incident):
         require_active(environment)
-    # An environment can have only one open incident that was declared automatically.
-    detected_incidents = Incident.objects.active().filter(environment=incident.environment_id, detected=True)
-    open_incident = detected_incidents.first() if incident.detected else None
-    if open_incident:
-        raise ApplicationError(
-            f"{open_incident.reference} is already tracking alerts for this environment. Nothing was changed. Use that "
-            "incident instead.",
-            state=incident.state,
-        )
 
+    impact_history.checkpoint(incident)
     transition(incident, IncidentState.INVESTIGATING)
     incident.resolved_at = incident.closed_at = None
     incident.save(update_fields=["state", "resolved_at", "closed_at"])

@@ -13,28 +13,29 @@ from typing import TypedDict
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.visibility import FULL_VISIBILITY, can_see
+from apps.accounts.visibility import FULL_VISIBILITY, can_see, filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.models import Deployment
-from apps.incidents import corrections, events, incident_fields, lifecycle, release_evidence, scope
+from apps.deployments.verification import VerificationState
+from apps.incidents import corrections, events, impact_history, incident_fields, lifecycle, release_evidence, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
-from apps.incidents.states import close_as_duplicate
+from apps.incidents.states import IncidentState, advance_after_merge, close_as_duplicate
 from apps.timeline.audit_log import record_event
-from apps.timeline.models import Visibility
 
 MAX_DUPLICATES = 100  # per survivor
+MAX_SUGGESTIONS = 3
 
 _blockers: list[Callable[[Incident, Incident], str]] = []
 _handlers: list[Callable[[Incident, Incident], None]] = []
@@ -54,6 +55,7 @@ class IncidentChanges(TypedDict, total=False):
     """The fields of the survivor that a merge changes, with their new values."""
 
     severity: str
+    state: IncidentState
     started_at: datetime
     resolved_at: datetime
     affected_users_percent: float
@@ -100,6 +102,8 @@ class MergePreview:
     def _describe_changes(self) -> Iterator[str]:
         if "severity" in self.changes:
             yield f"The severity rises from {self.survivor.severity} to {self.changes['severity']}."
+        if "state" in self.changes:
+            yield f"Its state changes to {self.changes['state'].label.lower()}."
         for name in ("started_at", "resolved_at"):
             if name in self.changes:
                 time = timezone.localtime(self.changes[name])
@@ -125,6 +129,24 @@ class MergePreview:
                 yield f"{label} added: {', '.join(names)}."
         if self.environments and self.survivor.externally_visible:
             yield "The added environments appear as affected on the status page, if it lists them."
+
+
+def list_merge_suggestions(incident: Incident, viewer: Principal) -> list[Incident]:
+    """Return open incidents that share an environment with this one, if monitoring reported either of the two.
+
+    Only incidents and environments to which the viewer has internal access count.
+    """
+    if incident.resolved_at:
+        return []
+    visibility = get_internal_visibility(viewer)
+    environment_ids = scope.get_environment_ids(scope.for_viewer(incident, visibility))
+    others = Incident.objects.visible_to(viewer).active().affecting_any(environment_ids).exclude(pk=incident.pk)
+    suspect = incident.visible_suspect
+    has_failed_verification = suspect is not None and suspect.verification_state == VerificationState.FAILED
+    if not incident.detected and not has_failed_verification:
+        others = others.filter(Q(detected=True) | Q(suspect__verification_state=VerificationState.FAILED))
+    others = filter_by_visibility(others.filter(drill=None), visibility)
+    return list(others.order_by("severity", "-number")[:MAX_SUGGESTIONS])
 
 
 def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> MergePreview:
@@ -182,8 +204,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
     record_event(
         events.DUPLICATE_ADDED, survivor, by=by, incident=survivor, duplicate=duplicate.reference, because=reason_suffix
     )
-    _apply_details(preview, by=by)
-    _merge_affected(preview, by=by)
+    _update_survivor(preview, by=by)
     for handler in _handlers:  # registered by other apps to move their rows to the survivor
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):
@@ -254,8 +275,7 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
     survivor_percent = survivor.affected_users_percent
     if percent is not None and (survivor_percent is None or percent > survivor_percent):
         changes["affected_users_percent"] = percent
-    is_published = duplicate.externally_visible or duplicate.updates.filter(audience=Visibility.PUBLIC).exists()
-    if is_published and not survivor.externally_visible:
+    if impact_history.is_published(duplicate) and not survivor.externally_visible:
         changes["externally_visible"] = True
     if duplicate.privacy_at_risk and not survivor.privacy_at_risk:
         changes["privacy_at_risk"] = True
@@ -265,7 +285,49 @@ def _combine_details(duplicate: Incident, survivor: Incident) -> IncidentChanges
         changes["suspect"] = duplicate.suspect
     if duplicate.resolved_at and survivor.resolved_at and duplicate.resolved_at > survivor.resolved_at:
         changes["resolved_at"] = duplicate.resolved_at
+    if state := _combine_states(duplicate, survivor):
+        changes["state"] = state
     return changes
+
+
+def _combine_states(duplicate: Incident, survivor: Incident) -> IncidentState | None:
+    """Return the survivor's new state if the duplicate was further along."""
+    if survivor.state not in (IncidentState.INVESTIGATING, IncidentState.IDENTIFIED):
+        return None
+    if _is_mitigated_by(survivor, duplicate):
+        return IncidentState.MONITORING
+    is_identified = duplicate.state in (IncidentState.IDENTIFIED, IncidentState.MONITORING)
+    if is_identified and survivor.state == IncidentState.INVESTIGATING:
+        return IncidentState.IDENTIFIED
+    return None
+
+
+def _is_mitigated_by(survivor: Incident, duplicate: Incident) -> bool:
+    """Return whether the duplicate's rollback covers the survivor's environments and start, with no setback since."""
+    if duplicate.state not in (IncidentState.MONITORING, IncidentState.RESOLVED):
+        return False
+    survivor_ids = set(scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY)))
+    duplicate_ids = set(scope.get_environment_ids(scope.for_viewer(duplicate, FULL_VISIBILITY)))
+    if not survivor_ids <= duplicate_ids:
+        return False
+    mitigation = duplicate.events.filter(kind=events.MONITORING_STARTED.name).order_by("-seq").first()
+    if mitigation is None or mitigation.occurred_at < survivor.started_at:
+        return False
+    setbacks = survivor.events.filter(kind__in=[events.REOPENED.name, events.RECOVERY_HALTED.name])
+    return not setbacks.filter(occurred_at__gt=mitigation.occurred_at).exists()
+
+
+def _update_survivor(preview: MergePreview, *, by: Principal) -> None:
+    """Apply the merge to the survivor. Each incident's past impact keeps its own times, level and visibility."""
+    incidents = [preview.survivor, preview.duplicate]
+    until = preview.changes.get("resolved_at") or preview.survivor.resolved_at or database_now()
+    is_published = any(impact_history.is_published(incident) for incident in incidents)
+    periods = []
+    for incident in incidents:
+        periods += impact_history.list_past_periods(incident, until, becomes_visible=is_published)
+    _apply_details(preview, by=by)
+    _merge_affected(preview, by=by)
+    impact_history.save(preview.survivor, periods, changed_at=until)
 
 
 def _apply_details(preview: MergePreview, *, by: Principal) -> None:
@@ -273,6 +335,7 @@ def _apply_details(preview: MergePreview, *, by: Principal) -> None:
     survivor = preview.survivor
     changes = preview.changes.copy()
     severity = changes.pop("severity", None)
+    state = changes.pop("state", None)
     privacy_at_risk = changes.pop("privacy_at_risk", None)
     suspect = changes.pop("suspect", None)  # the release suspected of causing the incident
     reason = f"merged with {preview.duplicate.reference}"
@@ -297,6 +360,11 @@ def _apply_details(preview: MergePreview, *, by: Principal) -> None:
             because=f": {reason}",
             named_at=release_evidence.get_naming_time(preview.duplicate),  # when it was blamed in the duplicate
         )
+    if state:
+        advance_after_merge(survivor, state)
+        survivor.save(update_fields=["state"])
+        event_kind = events.MONITORING_STARTED if state == IncidentState.MONITORING else events.IDENTIFIED
+        record_event(event_kind, survivor, by=by, incident=survivor)
     corrections.correct(survivor, by=by, **changes)
 
 

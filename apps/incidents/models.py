@@ -178,6 +178,9 @@ class Incident(OrganisationRow):
     # A merged duplicate is stored as resolved and closed, so that everything that acts on open incidents skips it.
     merged_into = TenantForeignKey("self", null=True, related_name="duplicates")
     merged_at = models.DateTimeField(null=True)
+    # Read and write these two through the `impact_history` module.
+    impact_history = models.JSONField(default=list, db_default=[])
+    impact_changed_at = models.DateTimeField(null=True)
 
     objects = IncidentQuerySet.as_manager()
 
@@ -202,11 +205,6 @@ class Incident(OrganisationRow):
                 | Q(merged_into__isnull=False, merged_at__isnull=False, closed_at__isnull=False)
                 & ~Q(merged_into=models.F("id")),
                 name="merged_incident_is_closed_and_has_survivor",
-            ),
-            models.UniqueConstraint(
-                fields=["organisation", "environment"],
-                condition=Q(detected=True, resolved_at=None),
-                name="one_detected_incident_per_environment",
             ),
         ]
         indexes = [models.Index(fields=["organisation", "-declared_at", "-id"], name="incidents_newest_first")]

@@ -19,7 +19,7 @@ from apps.accounts.visibility import FULL_VISIBILITY, Visibility, can_see, filte
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment, Service
-from apps.incidents import events
+from apps.incidents import events, impact_history
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
@@ -154,6 +154,8 @@ def add_environments(
             field="environments",
         )
 
+    if not locked.resolved_at:
+        impact_history.checkpoint(locked)
     impacts = impacts or {}
     for environment in added:
         require_can_affect(locked, environment, by=by)
@@ -161,6 +163,8 @@ def add_environments(
         AffectedEnvironment.objects.create(
             organisation_id=locked.organisation_id, incident=locked, environment=environment, impact=impact
         )
+        if locked.resolved_at:  # a correction, which applies to the whole incident
+            impact_history.copy_environment(locked, locked.environment_id, environment.pk, impact)
         record_event(
             events.ENVIRONMENT_ADDED, environment, by=by, incident=locked, environment=str(environment), impact=impact
         )

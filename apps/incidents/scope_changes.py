@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
-from django.db import IntegrityError, transaction
+from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.accounts.actors import Actor
@@ -17,7 +18,7 @@ from apps.accounts.visibility import can_see, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.incidents import events, scope
+from apps.incidents import events, impact_history, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
@@ -31,6 +32,7 @@ class ImpactChange:
     environment: Environment
     impact: str | None = None
     recovered: bool | None = None
+    recovered_at: datetime | None = None  # defaults to now
 
 
 @transaction.atomic
@@ -51,6 +53,7 @@ def set_impacts(incident: Incident, changes: Sequence[ImpactChange], *, by: Acto
     # Add the missing environments, then update all of them. A blank impact follows the incident's severity.
     impacts = {change.environment.pk: change.impact or "" for change in changes}
     scope.add_environments(incident, environments, by=by, impacts=impacts)
+    incident = scope.lock(incident)  # reloads the impact history
     rows = {row.environment_id: row for row in scope.list_affected(incident)}
     for change in changes:
         _apply_change(rows[change.environment.pk], change, by=by)
@@ -72,9 +75,13 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     if recovery_changed and incident.resolved_at:
         raise ApplicationError(f"{incident.reference} is already resolved. Nothing was changed.", state=incident.state)
 
+    if incident.resolved_at or (was_recovered and is_recovered):  # the impact is over, so this is a correction
+        impact_history.correct_impact(incident, [environment.pk], impact)
+    elif impact != row.impact or was_recovered:  # a recovery only ends the current period
+        impact_history.checkpoint(incident)
     row.impact = impact
     if recovery_changed:
-        row.recovered_at = database_now() if is_recovered else None
+        row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
     has_just_recovered = recovery_changed and is_recovered
     event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
@@ -121,7 +128,11 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     previous_row, *additional_rows = scope.list_affected(incident)  # the primary comes first, and may be unsaved
     previous_environment = previous_row.environment
     was_affected = any(row.environment_id == environment.pk for row in additional_rows)
-    _save_primary(incident, environment)
+    incident.environment = environment
+    incident.service = environment.service
+    incident.save(update_fields=["environment", "service"])
+    if not was_affected:
+        impact_history.copy_environment(incident, previous_environment.pk, environment.pk)
     record_event(events.MOVED, environment, by=by, incident=incident, environment=str(environment))
 
     if previous_row.impact and not was_affected:
@@ -160,29 +171,13 @@ def _lock_for_change(incident: Incident, by: Actor) -> Incident:
     return incident
 
 
-def _save_primary(incident: Incident, environment: Environment) -> None:
-    incident.environment = environment
-    incident.service = environment.service
-    try:
-        with transaction.atomic():
-            incident.save(update_fields=["environment", "service"])
-    except IntegrityError:  # an environment can have only one active, automatically detected incident
-        other = Incident.objects.active().filter(environment=environment, detected=True).first()
-        if other is None:
-            raise
-        raise ApplicationError(
-            f"{other.reference} is already tracking alerts for {environment}. Nothing was changed. Merge the two "
-            "incidents instead.",
-            code="already_detected",
-        ) from None
-
-
 def _drop_environment(incident: Incident, environment: Environment, *, by: Actor) -> None:
     """Remove the environment from the incident, with the components of services that are no longer affected.
 
     Also clears the deployment suspected of causing the incident, if it is in that environment.
     """
     incident.affected_environments.filter(environment=environment).delete()
+    impact_history.remove_environment(incident, environment.pk)
     component_marks = incident.affected.exclude(component=None)
     component_marks.exclude(component__service__in=scope.get_services(incident)).delete()
     if incident.suspect and incident.suspect.environment_id == environment.pk:

@@ -65,6 +65,11 @@ def close_as_duplicate(incident: Incident, survivor: Incident, now: datetime) ->
     incident.merged_at = now
 
 
+def advance_after_merge(survivor: Incident, state: IncidentState) -> None:
+    """Give the survivor its duplicate's progress, which can skip ROLLING_BACK; the caller saves it."""
+    survivor.state = state
+
+
 def with_survivor_state(duplicate: Incident, survivor: Incident) -> Incident:
     """Return a copy of a duplicate that shows its survivor's progress. For display only; never save it."""
     displayed = copy(duplicate)

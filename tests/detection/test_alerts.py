@@ -179,7 +179,7 @@ def test_alert_without_matching_rule_is_only_stored(environment: Any) -> None:
     alert_rules.retire_rule(rule, by=SYSTEM)
     assert post_alert(other, start_time="04:00") == 200
     assert not Incident.objects.exists()
-    assert Alert.objects.get().outcome == "no_rules"
+    assert Alert.objects.firing().get().outcome == "no_rules"
     with pytest.raises(ForbiddenError):
         alert_rules.retire_rule(rule, by=PersonFactory(organisation=environment.organisation, roles=["stakeholder"]))
 

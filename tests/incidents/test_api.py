@@ -211,7 +211,13 @@ def test_each_audience_receives_only_its_fields(api_client_for, ian, stella, env
         *("summary", "clients", "affected_users_percent", "privacy_at_risk"),
         *("declared_by", "commander", "suspect"),
     }
-    assert internal.keys() - internal_summary.keys() == {"suspects", "error_percent", "merged_from"}
+    assert internal.keys() - internal_summary.keys() == {
+        "suspects",
+        "error_percent",
+        "merged_from",
+        "merge_suggestions",
+        "impact_periods",
+    }
     assert internal == declared
 
 

@@ -204,9 +204,9 @@ def test_query_count_is_bounded_regardless_of_event_count(
     browser = browser_for(ian)
     for path, max_queries in (
         ("/", 40),
-        (active_incident.get_absolute_url(), 51),
+        (active_incident.get_absolute_url(), 52),
         ("/incidents/", 11),
-        (active_incident.status_url, 17),
+        (active_incident.status_url, 18),
     ):
         browser.get(path)
         with django_assert_max_num_queries(max_queries):
@@ -215,6 +215,6 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for number in range(40):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
-    for path, max_queries in (("/", 40), (active_incident.get_absolute_url(), 51), (active_incident.status_url, 17)):
+    for path, max_queries in (("/", 40), (active_incident.get_absolute_url(), 52), (active_incident.status_url, 18)):
         with django_assert_max_num_queries(max_queries):
             browser.get(path)

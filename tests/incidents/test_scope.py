@@ -133,7 +133,10 @@ def test_status_page_shows_one_incident_with_an_impact_for_each_component(enviro
 
 def test_status_page_does_not_name_an_unlisted_primary(environment, billing, incident) -> None:
     banner = Banner.from_page(public_page.build_page(open_status_page(billing)), "").model_dump()
-    assert banner["incidents"][0]["parts"] == [{"name": "Billing", "impact": "major_outage", "recovered_at": None}]
+    (entry,) = banner["incidents"]
+    assert entry["parts"] == [
+        {"name": "Billing", "impact": "major_outage", "since": entry["since"], "recovered_at": None}
+    ]
     assert "portal" not in str(banner).lower()
 
 
@@ -171,11 +174,10 @@ def test_move_replaces_the_environment_with_its_suspect_and_commander(
     assert Event.objects.filter(incident=incident, kind=events.MOVED.name).count() == 1
 
 
-def test_move_onto_another_detected_incident_changes_nothing(environment, billing, ian, api_client_for) -> None:
-    first, _ = (IncidentFactory(environment=target, detected=True) for target in (environment, billing))
+def test_move_onto_another_detected_incident_suggests_a_merge(environment, billing, ian, api_client_for) -> None:
+    first, second = (IncidentFactory(environment=target, detected=True) for target in (environment, billing))
     response = api_client_for(ian).patch(f"/incidents/{first.pk}", {**BILLING, "title": "Moved"})
-    assert (response.status_code, response.json()["code"]) == (409, "already_detected")
-    assert Incident.objects.filter(pk=first.pk, environment=environment, title=first.title).exists()
+    assert [other["reference"] for other in response.json()["merge_suggestions"]] == [second.reference]
 
 
 def test_widening_and_moving_need_permission_in_the_new_environment(environment, billing) -> None:

@@ -19,7 +19,7 @@ from apps.communications.notifications.channels import format_channel_name
 from apps.communications.notifications.routes import build_route_message
 from apps.communications.outbox.formats import get_message_role
 from apps.communications.outbox.outbox import sanitise_body, sanitise_subject
-from apps.communications.status_page.incident_entries import OpenPeriod, list_entries
+from apps.communications.status_page.incident_entries import list_entries
 from apps.communications.subscribers.email_texts import build_update_email
 from apps.communications.updates.fact_check import find_placeholders
 from apps.communications.updates.lifecycle import MAX_TEXT_LENGTH
@@ -29,6 +29,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
+from apps.incidents.open_periods import OpenPeriod
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.playbooks.definition.guidance import Message

@@ -15,6 +15,7 @@ from apps.communications.updates.incident_status import OUTAGE_STATES
 class BannerComponent(ResponseSchema):
     name: str
     impact: str
+    since: PreciseTimestamp | None
     recovered_at: PreciseTimestamp | None
 
 
@@ -39,7 +40,12 @@ class BannerIncident(ResponseSchema):
             timeline = entry.entries  # newest first
             latest_update = timeline[0]
         components = [
-            BannerComponent(name=name, impact=affected.effective_impact, recovered_at=affected.recovered_at)
+            BannerComponent(
+                name=name,
+                impact=affected.effective_impact,
+                since=entry.get_component_start(affected.environment_id),
+                recovered_at=affected.recovered_at,
+            )
             for affected, name in entry.names_by_environment.items()
         ]
         return cls(
@@ -47,7 +53,7 @@ class BannerIncident(ResponseSchema):
             title=entry.title,
             component=components[0].name,
             components=components,
-            since=entry.incident.started_at,
+            since=entry.since,
             phase=latest_update.phase if latest_update else None,
             text=latest_update.text if latest_update else None,
             posted_at=latest_update.created_at if latest_update else None,

@@ -6,32 +6,16 @@ has none, so that the newest entry on the page, in `banner.json` and in the feed
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID, uuid5
 
 from apps.communications import status_labels
 from apps.communications.models import Update
-from apps.incidents import events
 from apps.incidents.models import Incident
+from apps.incidents.open_periods import OpenPeriod
 from apps.incidents.states import IncidentState
-from apps.timeline.models import Event
-
-TRANSITION_KINDS = tuple(
-    kind.name
-    for kind in (events.RESOLVED_WHILE_UNHEALTHY, events.RESOLVED_WHILE_FIRING, events.RESOLVED, events.REOPENED)
-)
-
-
-@dataclass(frozen=True)
-class OpenPeriod:
-    """A period during which an incident was open. Each reopening starts a new one."""
-
-    since: datetime
-    until: datetime | None = None
-    ended_while_failing: bool = False
 
 
 @dataclass(frozen=True)
@@ -46,48 +30,22 @@ class PublicEntry:
     corrected_at: datetime | None = None
 
 
-def get_open_periods(incidents: Collection[Incident]) -> dict[UUID, list[OpenPeriod]]:
-    """Return each incident's open periods by incident id, oldest first. One query."""
-    transitions = defaultdict(list)
-    queryset = Event.objects.filter(incident__in=[incident.pk for incident in incidents], kind__in=TRANSITION_KINDS)
-    for incident_id, kind, occurred_at in queryset.order_by("id").values_list("incident", "kind", "occurred_at"):
-        transitions[incident_id].append((kind, occurred_at))
-    return {incident.pk: _split_into_periods(incident, transitions[incident.pk]) for incident in incidents}
-
-
-def _split_into_periods(incident: Incident, transitions: Sequence[tuple[str, datetime]]) -> list[OpenPeriod]:
-    """Build the periods in which the incident was open from its (event kind, time) transitions, oldest first."""
-    periods = [OpenPeriod(incident.started_at)]
-    for kind, occurred_at in transitions:
-        if kind == events.REOPENED.name:
-            periods.append(OpenPeriod(occurred_at))
-        elif kind == events.RESOLVED.name:
-            periods[-1] = replace(periods[-1], until=occurred_at)
-        else:  # resolved while unhealthy, or while an alert was firing
-            periods[-1] = replace(periods[-1], ended_while_failing=True)
-
-    # The incident's own end time is authoritative. If it was corrected to before a reopening, drop that period.
-    if incident.resolved_at:
-        first_period, *reopenings = periods
-        periods = [first_period]
-        periods += [period for period in reopenings if period.since <= incident.resolved_at]
-    periods[-1] = replace(periods[-1], until=incident.resolved_at)
-    return periods
-
-
-def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[PublicEntry]:
+def list_entries(
+    incident: Incident, updates: Sequence[Update], periods: Sequence[OpenPeriod], public_since: datetime | None = None
+) -> list[PublicEntry]:
     """Return the incident's public timeline, newest first: its updates, plus generated entries where none was posted.
 
     `periods` are the spans in which it was open, so each one after the first is a reopening. `updates` and `periods`
-    must be oldest first. Generated entries get deterministic IDs.
+    must be oldest first. Generated entries get deterministic IDs. Transitions before `public_since` are omitted.
     """
+    public_since = public_since or incident.started_at
     entries: list[PublicEntry] = []
     if not updates:
-        entries.append(_build_default_opening(incident))
+        entries.append(_build_default_opening(incident, public_since))
 
     updates_by_period = _group_updates_by_period(updates, periods)
     for index, period in enumerate(periods):
-        is_reopening = index > 0
+        is_reopening = index > 0 and period.since > public_since
         is_already_public = bool(entries) or incident.externally_visible
         if is_reopening and is_already_public:
             entries.append(_build_reopening(uuid5(incident.pk, f"reopened-{index}"), period))
@@ -97,7 +55,8 @@ def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequenc
 
         if period.until is None or not entries:  # still open, or nothing public to resolve
             continue
-        if not _announces_resolution(period_updates, period.until):
+        was_public = bool(period_updates) or period.until >= public_since
+        if was_public and not _announces_resolution(period_updates, period.until):
             # An end time can be backdated, but the resolution must remain the period's newest entry.
             update_times = [update.created_at for update in period_updates]
             resolved_at = max([period.until, *update_times])
@@ -108,11 +67,11 @@ def list_entries(incident: Incident, updates: Sequence[Update], periods: Sequenc
     return entries
 
 
-def _build_default_opening(incident: Incident) -> PublicEntry:
+def _build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
     """Return a generic "investigating" entry for an incident without updates. It promises updates only while open."""
     phase = IncidentState.INVESTIGATING
     text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
-    return PublicEntry(incident.pk, phase, phase.label, text, incident.started_at)
+    return PublicEntry(incident.pk, phase, phase.label, text, since)
 
 
 def _group_updates_by_period(updates: Sequence[Update], periods: Sequence[OpenPeriod]) -> list[list[Update]]:

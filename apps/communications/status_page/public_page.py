@@ -31,13 +31,15 @@ from apps.communications.status_page.components import (
     ComponentStatus,
     list_component_statuses,
 )
-from apps.communications.status_page.incident_entries import PublicEntry, get_open_periods, list_entries
+from apps.communications.status_page.incident_entries import PublicEntry, list_entries
 from apps.core.exceptions import NotFoundError
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
-from apps.incidents import scope
+from apps.incidents import impact_history, scope
 from apps.incidents.affected import format_component
+from apps.incidents.impact_history import ImpactPeriod
 from apps.incidents.models import AffectedEnvironment, Incident, IncidentImpact
+from apps.incidents.open_periods import get_open_periods
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
@@ -57,6 +59,28 @@ class PublicIncident:
     updates: Sequence[Update]
     entries: Sequence[PublicEntry]
     duplicates: Sequence[Incident] = ()  # those that were on the page before they were merged
+    periods: Sequence[ImpactPeriod] = ()  # the public impact on the page's components, oldest first
+
+    @property
+    def started_at(self) -> datetime:
+        """When the public impact first began."""
+        return _get_public_start(self.incident, self.periods)
+
+    @property
+    def since(self) -> datetime:
+        """When the current impact began or, if it has ended, the first."""
+        return impact_history.find_current_start(self.periods) or self.started_at
+
+    @property
+    def duration_seconds(self) -> float:
+        """How long the public impact lasted, without the healthy time in between."""
+        until = self.incident.resolved_at or timezone.now()
+        return impact_history.sum_duration(self.periods, self.started_at, until).total_seconds()
+
+    def get_component_start(self, environment_id: UUID) -> datetime | None:
+        """Return when the current impact on a component began, or None if it has recovered."""
+        periods = [period for period in self.periods if period.environment_id == environment_id]
+        return impact_history.find_current_start(periods)
 
     @property
     def component_name(self) -> str:
@@ -197,15 +221,27 @@ def _get_component_impacts() -> QuerySet[IncidentImpact]:
 def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], now: datetime) -> list[PublicIncident]:
     """Build the view model of each incident on the page. `component_names` is keyed by environment ID."""
     incidents = _get_public_incidents(page, list(component_names), now)
-    periods = get_open_periods(incidents)
+    open_periods = get_open_periods(incidents)
     public_incidents = []
     for incident in incidents:
         updates = _list_public_updates(incident)
-        entries = list_entries(incident, updates, periods[incident.pk])
+        periods = [
+            period
+            for period in impact_history.list_periods(incident, open_periods[incident.pk])
+            if period.environment_id in component_names and not period.is_internal
+        ]
+        entries = list_entries(incident, updates, open_periods[incident.pk], _get_public_start(incident, periods))
         affected_on_page = [row for row in scope.list_affected(incident) if row.environment_id in component_names]
         names = {affected: component_names[affected.environment_id] for affected in affected_on_page}
-        public_incidents.append(PublicIncident(names, incident, updates, entries, incident.public_duplicates))  # type: ignore[attr-defined]
+        public_incidents.append(PublicIncident(names, incident, updates, entries, incident.public_duplicates, periods))  # type: ignore[attr-defined]
     return public_incidents
+
+
+def _get_public_start(incident: Incident, periods: Sequence[ImpactPeriod]) -> datetime:
+    if periods:
+        return periods[0].since
+    # The impact had already ended when the incident became visible.
+    return incident.resolved_at or incident.impact_changed_at or incident.started_at
 
 
 def _list_public_updates(incident: Any) -> list[Update]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from itertools import groupby
@@ -21,12 +21,12 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications import status_labels
 from apps.communications.models import DailyCheckSummary, PublicUpdateWaiver, Update
 from apps.communications.status_page.components import HISTORY_DAYS, WORST_FIRST, ComponentStatus
-from apps.communications.status_page.incident_entries import get_open_periods
 from apps.communications.status_page.public_page import PublicPage
 from apps.communications.updates.incident_status import OUTAGE_STATES
 from apps.communications.updates.unannounced_incidents import SERIOUS_SEVERITIES
-from apps.incidents import scope
+from apps.incidents import impact_history
 from apps.incidents.models import Incident
+from apps.incidents.open_periods import get_open_periods
 from apps.timeline.models import Visibility
 
 NO_DATA = "no_data"
@@ -123,29 +123,33 @@ def _get_incident_disruptions(
     as up. The exception is one with a waiver, which records a deliberate decision not to publish it.
     """
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
-    is_waived = Exists(PublicUpdateWaiver.objects.filter(incident=OuterRef("pk")))
-    needs_disclosure = Q(severity__in=SERIOUS_SEVERITIES) & ~is_waived
+    waivers = PublicUpdateWaiver.objects.filter(incident=OuterRef("pk"))
     incidents = (
         Incident.objects.unmerged()
         .filter(Q(resolved_at=None) | Q(resolved_at__gte=since))
         .affecting_any(environment_ids)
         .prefetch_related("affected_environments")
-        .annotate(is_public=Exists(public_updates) | Q(externally_visible=True))
-        .filter(Q(is_public=True) | needs_disclosure)
-        .only("organisation", "environment", "severity", "started_at", "resolved_at")
+        .annotate(is_public=Exists(public_updates) | Q(externally_visible=True), is_waived=Exists(waivers))
+        .only(
+            "organisation",
+            "environment",
+            "severity",
+            "started_at",
+            "resolved_at",
+            "impact_history",
+            "impact_changed_at",
+        )
     )
 
-    periods = get_open_periods(incidents)  # a reopened incident has several
+    open_periods = get_open_periods(incidents)  # a reopened incident has several
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
-        for affected in scope.list_affected(incident):
-            state = affected.effective_impact if incident.is_public else UNPUBLISHED
-            affected_until = affected.recovered_at or now
-            # An environment can recover before the incident is resolved, so cut each period off at its recovery.
-            for period in periods[incident.pk]:
-                if period.since <= affected_until:
-                    until = min(period.until or now, affected_until)
-                    disruptions[affected.environment_id].append(Disruption(state, period.since, until))
+        for period in impact_history.list_periods(incident, open_periods[incident.pk]):
+            is_public = incident.is_public and not period.is_internal
+            needs_disclosure = period.severity in SERIOUS_SEVERITIES and not incident.is_waived
+            if is_public or needs_disclosure:
+                state = period.impact if is_public else UNPUBLISHED
+                disruptions[period.environment_id].append(Disruption(state, period.since, period.until or now))
     return disruptions
 
 
@@ -185,7 +189,7 @@ def _build_history(
     uptime_percent = None
     if checked_dates and time_with_data:  # without any check results, the uptime is unknown
         outages = [disruption for disruption in disruptions if disruption.state in OUTAGE_STATES]
-        downtime = _sum_without_overlap(outages, days[0].since, days[-1].until)
+        downtime = impact_history.sum_duration(outages, days[0].since, days[-1].until)
         uptime_ratio = 1 - downtime / time_with_data
         # Round down to two decimal places, so that a short outage is never shown as 100%.
         uptime_percent = math.floor(10_000 * uptime_ratio) / 100
@@ -199,19 +203,6 @@ def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, checks_passed
     states.add("working" if checks_passed else UNPUBLISHED)
     worst_state = min(states, key=WORST_FIRST.index)
     return NO_DATA if worst_state == UNPUBLISHED else worst_state
-
-
-def _sum_without_overlap(disruptions: Iterable[Disruption], since: datetime, until: datetime) -> timedelta:
-    """Return the total disrupted time between `since` and `until`, counting overlapping periods once."""
-    total = timedelta()
-    counted_until = since
-    for disruption in sorted(disruptions, key=lambda disruption: disruption.since):
-        start = max(disruption.since, counted_until)
-        end = min(disruption.until, until)
-        if start < end:
-            total += end - start
-            counted_until = end
-    return total
 
 
 def _group_days(days: Sequence[Day], states: Sequence[str]) -> list[DayRange]:

@@ -23,9 +23,10 @@ from apps.communications.updates.milestones import (
     list_milestones,
 )
 from apps.deployments.models import Deployment
-from apps.incidents import affected, events, scope
+from apps.incidents import affected, events, impact_history, scope
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.environment_status import RECOVERING, EnvironmentStatus, list_statuses
+from apps.incidents.impact_history import ImpactPeriod
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState, with_survivor_state
@@ -92,6 +93,8 @@ class IncidentStatus:
     timeline: list[TimelineEntry]
     next_update_at: datetime | None
     overdue: bool
+    started_at: datetime  # of the first impact that the reader may see
+    since: datetime  # the start of the current impact
 
     @property
     def service_names(self) -> str:
@@ -134,6 +137,11 @@ def build_status(
     is_healthy = is_measured and not chart.is_failing
     show_error_rate = chart.is_failing and not incident.resolved_at
 
+    periods = impact_history.list_visible_periods(incident)
+    if public:
+        periods = [period for period in periods if not period.is_internal]
+    started_at = periods[0].since if periods else incident.started_at
+
     timeline = _build_timeline(updates, milestones)
     next_update_at = incident.next_update_at if incident.state != IncidentState.RESOLVED else None
     return IncidentStatus(
@@ -141,12 +149,14 @@ def build_status(
         phases=_build_phases(incident, phase_starts),
         impact_text=format_error_rate(readings.error_percent) if show_error_rate else "",
         phase_text=_get_phase_text(incident, milestones),
-        impacts=_list_impacts(incident, phase_starts, now, is_primary_healthy=is_healthy),
+        impacts=_list_impacts(incident, periods, phase_starts, now, is_primary_healthy=is_healthy),
         chart=chart,
         updates=updates,
         timeline=timeline if oldest_first else timeline[::-1],
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),
+        started_at=started_at,
+        since=impact_history.find_current_start(periods) or started_at,
     )
 
 
@@ -252,7 +262,12 @@ def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list
 
 
 def _list_impacts(
-    incident: Incident, phase_starts: dict[str, datetime], now: datetime, *, is_primary_healthy: bool
+    incident: Incident,
+    periods: list[ImpactPeriod],
+    phase_starts: dict[str, datetime],
+    now: datetime,
+    *,
+    is_primary_healthy: bool,
 ) -> list[ServiceImpact]:
     """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
@@ -265,6 +280,7 @@ def _list_impacts(
             statuses = [replace(primary_status, state=RECOVERING)]
 
     environment_counts = Counter(status.environment.service_id for status in statuses)
+    bar_start = periods[0].since if periods else incident.started_at
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
     impacts = []
     for status in statuses:
@@ -276,27 +292,36 @@ def _list_impacts(
             for component_service, component, impact in affected_components
             if component_service == service
         ]
-        segments = _build_segments(incident, status, phase_starts, now)
-        impacts.append(ServiceImpact(name, components, status.state, segments, start=incident.started_at, end=bar_end))
+        segments = _build_segments(incident, status, periods, phase_starts, now)
+        impacts.append(ServiceImpact(name, components, status.state, segments, start=bar_start, end=bar_end))
     return impacts
 
 
 def _build_segments(
-    incident: Incident, status: EnvironmentStatus, phase_starts: dict[str, datetime], now: datetime
+    incident: Incident,
+    status: EnvironmentStatus,
+    periods: list[ImpactPeriod],
+    phase_starts: dict[str, datetime],
+    now: datetime,
 ) -> list[dict[str, str | datetime]]:
     """Return the coloured segments of one environment's impact bar: "failing" (outage) or "partly" (degraded).
 
     If the environment is mitigated, the bar shows it as degraded from the time that monitoring started.
     """
-    until = min(incident.resolved_at or now, status.affected.recovered_at or now)
-    initial_state = "failing" if status.affected.effective_impact in OUTAGE_STATES else "partly"
     monitoring_since = None
     if incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED) and status.is_mitigated:
         monitoring_since = phase_starts.get(events.MONITORING_STARTED.name)
 
-    if monitoring_since is None or monitoring_since > until:
-        return [{"state": initial_state, "since": incident.started_at, "until": until}]
-    return [
-        {"state": initial_state, "since": incident.started_at, "until": monitoring_since},
-        {"state": "partly", "since": monitoring_since, "until": until},
-    ]
+    segments: list[dict[str, str | datetime]] = []
+    for period in periods:
+        if period.environment_id != status.affected.environment_id:
+            continue
+        state = "failing" if period.impact in OUTAGE_STATES else "partly"
+        until = period.until or now
+        if monitoring_since is None or monitoring_since > until:
+            segments.append({"state": state, "since": period.since, "until": until})
+            continue
+        if period.since < monitoring_since:
+            segments.append({"state": state, "since": period.since, "until": monitoring_since})
+        segments.append({"state": "partly", "since": max(period.since, monitoring_since), "until": until})
+    return segments

@@ -29,8 +29,8 @@ from apps.deployments.models import Environment
 from apps.deployments.verification import VerificationState
 from apps.drills import lifecycle as drills
 from apps.incidents import lifecycle as incidents
-from apps.incidents import scope
 from apps.incidents.models import Incident
+from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.states import IncidentState
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
@@ -157,9 +157,8 @@ class HistoryReplay:
                 started_at=started_at,
                 externally_visible=True,
                 affected_users_percent=past.affected_users_percent,
+                environments=[ImpactChange(other) for other in other_environments],
             )
-            if other_environments:
-                scope.add_environments(incident, other_environments, by=self.commander)
         _backdate_declaration(incident, declared_at)
         self._post_update(incident, investigating_text, IncidentState.INVESTIGATING, declared_at + MINUTE)
 

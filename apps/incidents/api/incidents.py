@@ -91,6 +91,9 @@ class IncidentUpdate(rest_api.Body):
         None, description="When the impact started, rather than when it was detected"
     )
     resolved_at: rest_api.Timestamp | None = Field(None, description="When the impact ended. Only once resolved.")
+    impact_started_at: rest_api.Timestamp | None = Field(
+        None, description="Backdates the current severity, visibility and environments to this time on status pages."
+    )
     affected_users_percent: float | None = Field(None, description="Percentage of users affected, or null if unknown")
     externally_visible: bool = False
 

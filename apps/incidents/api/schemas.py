@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Self
 from uuid import UUID
 
@@ -11,10 +12,11 @@ from pydantic import Field
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.accounts.visibility import get_visibility
-from apps.incidents import scope
+from apps.incidents import impact_history, scope
 from apps.incidents.affected import get_affected_names, list_component_marks
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.health import get_health
+from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.page.situation import rank_suspects
 from apps.incidents.permissions import can_see_internal
@@ -75,6 +77,25 @@ class IncidentSuspect(IncidentRelease):
     confirmed: Annotated[bool, Formerly("named")] = Field(
         description="Whether a user identified it as the cause. Otherwise it is suspected by timing."
     )
+
+
+class IncidentImpactPeriod(ResponseSchema):
+    """A period of constant impact on one environment."""
+
+    environment_id: UUID
+    impact: ImpactLevel
+    since: PreciseTimestamp
+    until: PreciseTimestamp | None = Field(description="Null while it lasts.")
+    is_internal: bool = Field(description="Whether the public status page omits it even if the incident is published.")
+
+
+class IncidentMergeSuggestion(ResponseSchema):
+    """Another open incident in the same environment, which may be the same problem."""
+
+    id: UUID
+    reference: str
+    title: str
+    severity: str
 
 
 class PublicIncidentResponse(ResponseSchema):
@@ -169,9 +190,11 @@ class IncidentResponse(IncidentSummaryResponse):
     suspects: list[IncidentSuspect] = Field(description="Most likely first.")
     error_percent: float | None = Field(description="The current error rate. Null without a recent measurement.")
     merged_from: list[str] = Field(description="The references of the duplicates that were merged into it.")
+    merge_suggestions: list[IncidentMergeSuggestion] = Field(description="Possible duplicates, most severe first.")
+    impact_periods: list[IncidentImpactPeriod] = Field(description="Oldest first. After a merge, they can overlap.")
 
     @classmethod
-    def from_model(cls, incident: Incident) -> Self:
+    def from_model(cls, incident: Incident, merge_suggestions: Sequence[Incident] = ()) -> Self:
         summary_fields = dict(IncidentSummaryResponse.from_model(incident))
         del summary_fields["suspect"]  # replaced by the highest-ranked suspect below
         suspects = [
@@ -184,6 +207,7 @@ class IncidentResponse(IncidentSummaryResponse):
             )
             for suspect in rank_suspects(incident)
         ]
+        periods = impact_history.list_visible_periods(incident)
         duplicates = list_duplicates(incident.pk, incident.viewer_visibility)
         return cls(
             **summary_fields,
@@ -191,6 +215,8 @@ class IncidentResponse(IncidentSummaryResponse):
             suspects=suspects,
             error_percent=get_health(incident.environment).synthetic_error_percent,
             merged_from=[duplicate.reference for duplicate in duplicates],
+            merge_suggestions=[IncidentMergeSuggestion.model_validate(other) for other in merge_suggestions],
+            impact_periods=[IncidentImpactPeriod.model_validate(period) for period in periods],
         )
 
 
@@ -201,8 +227,9 @@ VisibleIncidentSummary = IncidentSummaryResponse | PublicIncidentResponse
 
 def serialize_incident(request: Request, incident: Incident) -> VisibleIncident:
     """Return the fields that the caller may see. It costs several queries; use `serialize_summary` in a list."""
-    schema = IncidentResponse if can_see_internal(request.actor, incident) else PublicIncidentResponse
-    return schema.from_model(incident)
+    if not can_see_internal(request.actor, incident):
+        return PublicIncidentResponse.from_model(incident)
+    return IncidentResponse.from_model(incident, list_merge_suggestions(incident, request.actor))
 
 
 def serialize_summary(request: Request, incident: Incident) -> VisibleIncidentSummary:

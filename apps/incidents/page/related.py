@@ -12,6 +12,7 @@ from apps.accounts.visibility import get_visibility
 from apps.deployments.models import Dependency, Service
 from apps.deployments.service_description import list_dependencies
 from apps.incidents import scope
+from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import Incident
 
 
@@ -30,6 +31,7 @@ class RelatedInfo:
     on_call: list[OnCall]
     dependencies: list[DependencyStatus]
     dependents: list[Service]
+    merge_suggestions: list[Incident]
 
     @property
     def failing_dependencies(self) -> list[DependencyStatus]:
@@ -50,6 +52,7 @@ def get_related_info(incident: Incident, person: Person) -> RelatedInfo:
             for dependency in dependencies
         ],
         dependents=list(dependents.distinct().order_by("name")),
+        merge_suggestions=list_merge_suggestions(incident, person),
     )
 
 

@@ -17,6 +17,7 @@ from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind
 from apps.deployments.models import Environment, ServiceComponent
 from apps.incidents import scope, terms
 from apps.incidents.affected import list_component_marks
+from apps.incidents.corrections import FIELD_CLEANERS
 from apps.incidents.models import Client, ImpactLevel, Incident, Severity
 from apps.incidents.page.timeline import FILTER_GROUPS, TimelineFilter
 
@@ -163,18 +164,25 @@ class EditIncidentForm(forms.Form):
     resolved_at = LocalDateTimeField(
         label="End time", help_text="In your time zone. Used for the status page, uptime and metrics."
     )
+    impact_started_at = LocalDateTimeField(
+        label="Backdate current impact to",
+        required=False,
+        help_text="Status pages show the current severity, visibility and environments from this time.",
+    )
     affected_users_percent = forms.FloatField(label="Affected users (%)", required=False, min_value=0, max_value=100)
     externally_visible = forms.BooleanField(label="Visible to customers", required=False)
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident) -> None:
-        initial = {name: getattr(incident, name) for name in self.base_fields}
+        initial = {name: getattr(incident, name) for name in FIELD_CLEANERS}
         super().__init__(data, initial=initial, auto_id="right_%s")
+        if incident.impact_changed_at is None:  # the current impact already applies from the start
+            del self.fields["impact_started_at"]
         # A form that was opened before someone resolved the incident is submitted without the field.
         was_opened_before_resolution = bool(data and "resolved_at" not in data)
         if incident.resolved_at is None or was_opened_before_resolution:
             del self.fields["resolved_at"]
 
-    def get_changed_values(self) -> dict[str, object]:
+    def get_changed_values(self) -> dict[str, Any]:
         """Return the cleaned values of the fields that the user changed."""
         return {name: self.cleaned_data[name] for name in self.changed_data}
 

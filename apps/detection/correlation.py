@@ -1,0 +1,111 @@
+"""Decides which open incident, if any, is plausibly the same problem as a signal. Pure functions.
+
+A signal is a group of alerts, a trigger that was met, or a failed verification. A duplicate incident can be merged, but
+a wrong match cannot be undone, so a signal joins only on evidence.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from apps.incidents.models import Incident, Severity
+from apps.incidents.states import IncidentState
+
+CORRELATION_WINDOW = timedelta(minutes=30)
+MAX_EVIDENCE_AGE = timedelta(hours=6)  # longer than Alertmanager's default repeat interval of four hours
+MAX_SEVERITY_GAP = 1
+
+
+@dataclass(frozen=True)
+class Signal:
+    """A problem that monitoring reports in one environment."""
+
+    severity: str
+    started_at: datetime | None = None
+    alert_names: frozenset[str] = frozenset()  # empty for a trigger or a failed verification
+    alert_keys: frozenset[str] = frozenset()
+    release_id: UUID | None = None  # the deployment that the signal blames
+    previous_incident_ids: frozenset[UUID] = frozenset()  # those of an earlier, separate firing of the same alerts
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """An open incident, with what is known about its alerts and triggers."""
+
+    incident: Incident
+    detected_severity: str | None = None
+    last_triggered_at: datetime | None = None
+    same_alert_firing_at: datetime | None = None  # the last notification of a firing alert with the same name or key
+    same_alert_ended_at: datetime | None = None
+    other_alert_firing_at: datetime | None = None  # the last notification of a firing alert with another key
+    other_alert_joined_at: datetime | None = None  # when the newest of those arrived
+
+
+def select_incident(signal: Signal, candidates: Iterable[Candidate], now: datetime) -> Incident | None:
+    """Return the incident to join. Prefer one that has the same signal, then the most severe, then the newest."""
+    matches = [candidate for candidate in candidates if _is_same_problem(signal, candidate, now)]
+    exact_matches = [candidate for candidate in matches if _has_same_signal(signal, candidate, now)]
+    incidents = [candidate.incident for candidate in exact_matches or matches]
+    return min(incidents, key=lambda incident: (incident.severity, -incident.number), default=None)
+
+
+def exceeds_severity_gap(signal_severity: str, incident_severity: str) -> bool:
+    """Return whether the signal is too severe for the incident, such as a P1 alert for a P3 incident."""
+    gap = Severity.values.index(incident_severity) - Severity.values.index(signal_severity)
+    return gap > MAX_SEVERITY_GAP
+
+
+def _is_same_problem(signal: Signal, candidate: Candidate, now: datetime) -> bool:
+    incident = candidate.incident
+    is_rolling_back = incident.state == IncidentState.ROLLING_BACK
+    is_ongoing = is_rolling_back or _is_after(candidate.other_alert_firing_at, now - CORRELATION_WINDOW)
+    if incident.pk in signal.previous_incident_ids and not is_ongoing:
+        return False
+    if _has_same_signal(signal, candidate, now):
+        return True
+    if exceeds_severity_gap(signal.severity, incident.severity):
+        return False
+    blames_same_release = signal.release_id is not None and signal.release_id == incident.suspect_id
+    if is_rolling_back or blames_same_release or incident.pk in signal.previous_incident_ids:
+        return True
+    return _is_close_in_time(signal, candidate, now) or _is_symptom(signal, candidate, now)
+
+
+def _has_same_signal(signal: Signal, candidate: Candidate, now: datetime) -> bool:
+    """Return whether the incident already tracks this alert or a trigger, with no long interruption."""
+    incident = candidate.incident
+    cutoff = (signal.started_at or now) - CORRELATION_WINDOW
+    # Lowering an incident's severity must not make its own signal declare another.
+    peak_severity = min(incident.severity, candidate.detected_severity or incident.severity)
+    is_too_severe = exceeds_severity_gap(signal.severity, peak_severity)
+    if not signal.alert_keys:
+        return not is_too_severe and _is_after(candidate.last_triggered_at, cutoff)
+    if is_too_severe and not incident.detected:
+        return False
+    is_firing = _is_after(candidate.same_alert_firing_at, now - MAX_EVIDENCE_AGE)
+    return is_firing or _is_after(candidate.same_alert_ended_at, cutoff)
+
+
+def _is_close_in_time(signal: Signal, candidate: Candidate, now: datetime) -> bool:
+    """Return whether both started together, or the incident was just declared, changed or joined by an alert."""
+    incident = candidate.incident
+    if abs((signal.started_at or now) - incident.started_at) <= CORRELATION_WINDOW:
+        return True
+    activity_times = [incident.impact_changed_at, candidate.other_alert_joined_at]
+    if incident.started_at >= now - MAX_EVIDENCE_AGE:  # an old problem is not new just because it was declared late
+        activity_times.append(incident.declared_at)
+    return any(_is_after(time, now - CORRELATION_WINDOW) for time in activity_times)
+
+
+def _is_symptom(signal: Signal, candidate: Candidate, now: datetime) -> bool:
+    """Return whether the incident is more severe than the signal, and is recent or still has a firing alert."""
+    cutoff = now - MAX_EVIDENCE_AGE
+    is_current = candidate.incident.started_at >= cutoff or _is_after(candidate.other_alert_firing_at, cutoff)
+    return is_current and candidate.incident.severity < signal.severity  # P0 is most severe
+
+
+def _is_after(time: datetime | None, cutoff: datetime) -> bool:
+    return time is not None and time >= cutoff

@@ -1,0 +1,208 @@
+"""When, where and how badly an incident affected its environments.
+
+The incident's current severity, visibility and environments apply from `impact_changed_at`, or from its start if that
+is not set. Earlier periods are stored in `impact_history`. Call `checkpoint` before changing any of the three, so that
+the change does not rewrite the past. Functions that write expect a locked incident.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Protocol
+from uuid import UUID
+
+from pydantic import TypeAdapter
+
+from apps.core.clock import database_now
+from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, Severity
+from apps.incidents.open_periods import OpenPeriod, get_open_periods
+from apps.timeline.models import Visibility
+
+
+@dataclass(frozen=True)
+class ImpactPeriod:
+    """A period of constant impact on one environment. The field names are stored keys."""
+
+    environment_id: UUID
+    impact: str
+    severity: str
+    since: datetime
+    until: datetime | None
+    is_internal: bool = False  # stays off the public status page even if the incident is published
+
+
+class Interval(Protocol):
+    """Anything with a start and, unless it is ongoing, an end."""
+
+    @property
+    def since(self) -> datetime: ...
+    @property
+    def until(self) -> datetime | None: ...
+
+
+_PERIODS = TypeAdapter(list[ImpactPeriod])
+
+
+def list_periods(incident: Incident, open_periods: Sequence[OpenPeriod] | None = None) -> list[ImpactPeriod]:
+    """Return the periods of all environments, whoever the viewer is, oldest first. Those of a merge can overlap.
+
+    Pass `open_periods` and prefetch `affected_environments` to avoid queries.
+    """
+    if open_periods is None:
+        open_periods = get_open_periods([incident])[incident.pk]
+    rows = {row.environment_id: row for row in incident.affected_environments.all()}
+    rows.setdefault(incident.environment_id, AffectedEnvironment(incident=incident))
+    periods = []
+    for environment_id, row in rows.items():
+        current_periods = [
+            ImpactPeriod(environment_id, row.effective_impact, incident.severity, period.since, period.until)
+            for period in open_periods
+        ]
+        periods += _clip(current_periods, incident.impact_changed_at or incident.started_at, row.recovered_at)
+    for period in _load(incident):
+        if period.environment_id in rows:
+            periods += _clip([period], incident.started_at, rows[period.environment_id].recovered_at)
+    return _coalesce(_clip(periods, incident.started_at, incident.resolved_at))
+
+
+def list_visible_periods(incident: Incident) -> list[ImpactPeriod]:
+    """Return the periods of the environments that the incident's viewer can see, oldest first."""
+    visible_ids = {incident.environment_id, *(row.environment_id for row in incident.additional_environments)}
+    return [period for period in list_periods(incident) if period.environment_id in visible_ids]
+
+
+def find_current_start(periods: Sequence[ImpactPeriod]) -> datetime | None:
+    """Return since when the impact has been at least as bad as it is now, or None if it has ended."""
+    rank = ImpactLevel.values.index
+    ongoing_periods = [period for period in periods if period.until is None]
+    if not ongoing_periods:
+        return None
+    worst = max(ongoing_periods, key=lambda period: rank(period.impact))
+    start = worst.since
+    for period in sorted(periods, key=lambda period: period.since, reverse=True):
+        is_contiguous = period.until is None or period.until >= start
+        if is_contiguous and rank(period.impact) >= rank(worst.impact):
+            start = min(start, period.since)
+    return start
+
+
+def sum_duration(periods: Iterable[Interval], since: datetime, until: datetime) -> timedelta:
+    """Return the affected time between `since` and `until`, counting overlapping periods once."""
+    total = timedelta()
+    counted_until = since
+    for period in sorted(periods, key=lambda period: period.since):
+        start = max(period.since, counted_until)
+        end = min(period.until or until, until)
+        if start < end:
+            total += end - start
+            counted_until = end
+    return total
+
+
+def is_published(incident: Incident) -> bool:
+    """Return whether the incident is visible to customers or has a public update."""
+    return incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists()
+
+
+def list_past_periods(incident: Incident, until: datetime, *, becomes_visible: bool = False) -> list[ImpactPeriod]:
+    """Return the periods up to `until`, for storing.
+
+    Unpublished time is marked as internal if the incident now `becomes_visible`, or if it was only a P3. Otherwise a
+    later public update discloses it, because an outage is usually announced after it began.
+    """
+    periods = _clip(list_periods(incident), incident.started_at, until)
+    if is_published(incident):
+        return periods
+    return [
+        replace(period, is_internal=True) if becomes_visible or period.severity == Severity.P3 else period
+        for period in periods
+    ]
+
+
+def checkpoint(incident: Incident, *, becomes_visible: bool = False) -> None:
+    """Store the impact so far, so that the caller's next change applies only from now on."""
+    now = database_now()
+    periods = list_past_periods(incident, now, becomes_visible=becomes_visible)
+    save(incident, periods, changed_at=now)
+
+
+def backdate(incident: Incident, since: datetime) -> None:
+    """Apply the current severity, visibility and environments from `since`, replacing the history after it."""
+    periods = _clip(list_periods(incident), incident.started_at, since)
+    save(incident, periods, changed_at=since)
+
+
+def correct_start(incident: Incident) -> None:
+    """Make the first public impact begin at the incident's corrected start time."""
+    periods = [period for period in _load(incident) if not period.is_internal]
+    if not periods:
+        save(incident, [], changed_at=None)
+        return
+    first_start = min(period.since for period in periods)
+    new_start = min(first_start, incident.started_at)  # `list_periods` applies a later start
+    periods = [replace(period, since=new_start) if period.since == first_start else period for period in periods]
+    save(incident, periods, changed_at=incident.impact_changed_at)
+
+
+def correct_impact(incident: Incident, environment_ids: Sequence[UUID], impact: str = "") -> None:
+    """Set the impact of the environments' stored periods. A blank impact follows the incident's severity."""
+    impact = impact or IMPACT_BY_SEVERITY[incident.severity]
+    periods = _load(incident)
+    for index, period in enumerate(periods):
+        if period.environment_id in environment_ids:
+            periods[index] = replace(period, impact=impact, severity=incident.severity)
+    save(incident, periods, changed_at=incident.impact_changed_at)
+
+
+def copy_environment(incident: Incident, source_id: UUID, target_id: UUID, impact: str = "") -> None:
+    """Give an environment the stored periods of another, optionally with a different impact."""
+    periods = _load(incident)
+    copies = [
+        replace(period, environment_id=target_id, impact=impact or period.impact)
+        for period in periods
+        if period.environment_id == source_id
+    ]
+    save(incident, periods + copies, changed_at=incident.impact_changed_at)
+
+
+def remove_environment(incident: Incident, environment_id: UUID) -> None:
+    """Delete the stored periods of an environment that was never affected."""
+    periods = [period for period in _load(incident) if period.environment_id != environment_id]
+    save(incident, periods, changed_at=incident.impact_changed_at)
+
+
+def save(incident: Incident, periods: list[ImpactPeriod], *, changed_at: datetime | None) -> None:
+    """Replace the stored periods, which must have ended by `changed_at`."""
+    incident.impact_history = _PERIODS.dump_python(periods, mode="json")
+    incident.impact_changed_at = changed_at
+    incident.save(update_fields=["impact_history", "impact_changed_at"])
+
+
+def _load(incident: Incident) -> list[ImpactPeriod]:
+    return _PERIODS.validate_python(incident.impact_history)
+
+
+def _clip(periods: Iterable[ImpactPeriod], since: datetime, until: datetime | None) -> list[ImpactPeriod]:
+    """Return the parts of the periods that lie between the two times."""
+    clipped_periods = []
+    for period in periods:
+        start = max(period.since, since)
+        end = min(filter(None, [period.until, until]), default=None)
+        is_instant = period.since == period.until == start == end  # an incident can be recorded with no duration
+        if end is None or start < end or is_instant:
+            clipped_periods.append(replace(period, since=start, until=end))
+    return clipped_periods
+
+
+def _coalesce(periods: Iterable[ImpactPeriod]) -> list[ImpactPeriod]:
+    """Join consecutive periods that differ only in their times, and sort the result by start."""
+    joined_periods: list[ImpactPeriod] = []
+    for period in sorted(periods, key=lambda period: (period.environment_id, period.since)):
+        previous = joined_periods[-1] if joined_periods else None
+        if previous and previous == replace(period, since=previous.since, until=period.since):
+            joined_periods[-1] = replace(previous, until=period.until)
+        else:
+            joined_periods.append(period)
+    return sorted(joined_periods, key=lambda period: period.since)
