@@ -76,6 +76,7 @@ nav:
           - how-to/import-data.md
           - how-to/rename-and-archive.md
           - how-to/deploy-gate.md
+          - how-to/schedule-freezes.md
           - how-to/verify-releases.md
           - how-to/readiness.md
           - how-to/status-page.md

@@ -152,6 +152,8 @@ def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") 
     if not scope_fields:
         return parent_visible
     in_scope = _build_scope_filter(scope_fields, visibility, prefix)
+    if getattr(model, "has_service_or_environment", False):  # a row with an environment leaves `service` null
+        in_scope |= _prefixed_q(prefix, environment__service__in=visibility.services)
     unscoped = Q(**{f"{prefix}{name}__isnull": True for name in scope_fields})
     return in_scope | (unscoped & parent_visible)
 

@@ -29,6 +29,7 @@ class Event:
     url: str
     location: str | None = None
     status: str | None = None
+    transparency: str | None = None  # "TRANSPARENT" does not mark subscribers as busy
     sequence: int | None = None
     organiser: Participant | None = None
     attendees: Sequence[Participant] = ()
@@ -62,6 +63,7 @@ def _build_component(event: Event) -> icalendar.Event:
         "LOCATION": event.location,
         "URL": event.url,
         "STATUS": event.status,
+        "TRANSP": event.transparency,
     }
     component = icalendar.Event()
     for name, value in properties.items():

@@ -107,6 +107,15 @@ FREEZE_LIFT_REQUESTED = register_event_kind(
     "freeze.lifting_asked", "{actor} requested to lift the freeze on {stops} for {scope}: {reason}"
 )
 FREEZE_LIFTED = register_event_kind("freeze.lifted", "{stops} for {scope} are no longer frozen. Approved by {actor}.")
+FREEZE_SCHEDULED = register_event_kind(
+    "freeze.scheduled", "{actor} scheduled a deployment freeze for {scope} {period}: {reason}"
+)
+FREEZE_CANCELLED = register_event_kind(
+    "freeze.cancelled", "{actor} cancelled the deployment freeze for {scope} {period}: {reason}"
+)
+FREEZE_SCHEDULE_LIFTED = register_event_kind(
+    "freeze.schedule_lifted", "The deployment freeze for {scope} ({extent}) was lifted. Approved by {actor}."
+)
 
 # The subjects of the events that can change what is shown about production.
 PRODUCTION_SUBJECT_KINDS = {"environment", "deployment", "service", "freeze"}

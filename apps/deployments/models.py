@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import datetime
 from functools import cached_property
-from typing import Self
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
@@ -14,6 +13,7 @@ from django.db.models.functions import Collate
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.approvals.rules.matching import is_production
 from apps.deployments.former_names import OrFormer
+from apps.deployments.freeze_models import Freeze as Freeze
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.image_models import DeploymentImageFields
 from apps.deployments.querysets import ArchivableQuerySet, VisibleQuerySet
@@ -31,23 +31,6 @@ from apps.timeline.isolation.foreign_keys import (
     TenantForeignKey,
     TenantOneToOneField,
 )
-
-
-class FreezeQuerySet(VisibleQuerySet):
-    """Query helpers for freezes."""
-
-    def active(self) -> Self:
-        """Filter to freezes that have not been lifted."""
-        return self.filter(lifted_at=None)
-
-    def covering(self, environment: Environment) -> Self:
-        """Filter to freezes whose scope includes the environment. A global freeze has a row per organisation."""
-        return self.filter(
-            Q(scope="environment", environment_id=environment.pk)
-            | Q(scope="service", service_id=environment.service_id)
-            | Q(scope__in=["organisation", "all"]),
-            organisation_id=environment.organisation_id,
-        )
 
 
 class Service(OrganisationRow):
@@ -450,49 +433,6 @@ class FreezeSwitch(OrganisationRow):
     frozen = models.BooleanField(default=False)
     generation = models.BigIntegerField(default=0)
     frozen_connections = models.JSONField(default=list, db_default=Value([], models.JSONField()), db_column="held")
-
-
-class Freeze(OrganisationRow):
-    """A stop on rollbacks (the kill switch) or on deployments (a release freeze), with its reason."""
-
-    stops = models.CharField(max_length=12)
-    scope = models.CharField(max_length=12)
-    service = TenantForeignKey(Service, null=True, related_name="freezes")
-    environment = TenantForeignKey(Environment, null=True, related_name="freezes")
-    reason = models.TextField()
-    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    created_at = models.DateTimeField(auto_now_add=True)
-    lifted_at = models.DateTimeField(null=True)
-    lifted_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    approval_request = TenantForeignKey(
-        "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
-    )
-    group_id = models.UUIDField(null=True, db_column="together")  # shared by all rows of a global freeze
-    also_holds: frozenset[str] = frozenset()  # blocked outside its scope; set by `attach_shared_connections`
-
-    objects = FreezeQuerySet.as_manager()
-
-    class Meta:
-        constraints = [
-            models.CheckConstraint(condition=Q(stops__in=["rollbacks", "deployments"]), name="freeze_target_is_valid"),
-            models.CheckConstraint(
-                condition=Q(scope__in=["environment", "service", "organisation", "all"]),
-                name="freeze_scope_is_valid",
-            ),
-        ]
-
-    def __str__(self) -> str:
-        return f"{self.stops.capitalize()} frozen: {self.reason}"
-
-    def covers(self, environment: Environment) -> bool:
-        """Return True if the scope includes the environment. Mirrors `FreezeQuerySet.covering`."""
-        if self.organisation_id != environment.organisation_id:
-            return False
-        if self.scope == "environment":
-            return self.environment_id == environment.pk
-        if self.scope == "service":
-            return self.service_id == environment.service_id
-        return True  # organisation-wide or global
 
 
 def prefetch_open_pins() -> models.Prefetch:

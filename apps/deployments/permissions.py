@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import PermissionTarget, may, may_in_any_scope
@@ -66,6 +68,18 @@ def may_request_lift(person: Actor, freeze: Freeze | None = None) -> PermissionR
     """Requesting a lift needs the freeze or administer permission. The lift itself also needs a second person."""
     permission = may_in_any_scope(person, FREEZE) if freeze is None else may(person, FREEZE, freeze)
     return ALLOWED if permission else may(person, ADMINISTER)
+
+
+def may_cancel_freeze(person: Actor, freeze: Freeze, now: datetime) -> PermissionResult:
+    """Allow only the author to cancel a freeze, and only before its first start. Anything else is a two-person lift."""
+    permission = may_request_lift(person, freeze)
+    if not permission:
+        return permission
+    if freeze.starts_at is None or freeze.starts_at <= now:
+        return deny("This freeze has already started, so it cannot be cancelled. Request to lift it instead.")
+    if freeze.created_by_id != person.pk:
+        return deny("Only the user who scheduled this freeze can cancel it. Request to lift it instead.")
+    return ALLOWED
 
 
 def is_installation_operator(person: Actor) -> bool:

@@ -1,8 +1,8 @@
-"""iCalendar (RFC 5545) feed of upcoming drills, served at a revocable signed URL."""
+"""iCalendar (RFC 5545) feed of upcoming drills and deployment freezes, served at a revocable signed URL."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from django.conf import settings
@@ -15,9 +15,10 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core import icalendar, signed_links
 from apps.core.exceptions import ApplicationError, NotFoundError
+from apps.deployments.freezes.calendar_events import iter_freeze_events
 from apps.drills import events
 from apps.drills.models import Calendar
-from apps.drills.upcoming import UpcomingDrill
+from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.incidents.plain_text import clean_text
 from apps.playbooks.permissions import may_read
 from apps.timeline.audit_log import record_event
@@ -75,10 +76,12 @@ def get_by_token(token: str) -> Calendar:
     return calendar
 
 
-def render_ics(name: str, drills: Iterable[UpcomingDrill], now: datetime) -> str:
-    """Render the next year's drills as all-day iCalendar events."""
-    occurrences = (event for upcoming in drills for event in _iter_events(upcoming, now))
-    return icalendar.render_calendar("Drills", occurrences, name=name)
+def render_ics(calendar: Calendar, now: datetime) -> str:
+    """Render the next year's drills, and the deployment freezes that the feed's author may see."""
+    drills = list_upcoming(calendar.organisation)
+    occurrences = [event for upcoming in drills for event in _iter_events(upcoming, now)]
+    occurrences.extend(iter_freeze_events(calendar.author, now))
+    return icalendar.render_calendar("Drills", occurrences, name=f"{calendar.organisation.name} drills and freezes")
 
 
 def _iter_events(upcoming: UpcomingDrill, now: datetime) -> Iterator[icalendar.Event]:

@@ -223,9 +223,7 @@ def revoke_calendar(request: Request, pk: UUID) -> HttpResponse:
 def ics_feed(request: HttpRequest, word: str) -> HttpResponse:
     """Serve the iCalendar feed without sign-in. `word` is the signed token from the feed's URL."""
     calendar = calendar_feed.get_by_token(word)
-    ics = calendar_feed.render_ics(
-        f"{calendar.organisation.name} drills", list_upcoming(calendar.organisation), timezone.now()
-    )
+    ics = calendar_feed.render_ics(calendar, timezone.now())
     headers = {"Cache-Control": "private, max-age=900", "X-Robots-Tag": "noindex, nofollow"}
     return HttpResponse(ics, content_type="text/calendar; charset=utf-8", headers=headers)
 

@@ -20,7 +20,7 @@ from apps.deployments.versions import get_commit_hash
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import ACTIVE_STATES
+from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES
 
 GateCheck = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
 
@@ -77,17 +77,30 @@ def evaluate_gate(
 
 
 def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
-    """Block while a deployment freeze applies to the environment."""
-    active_freezes = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
-    reasons = [_describe_freeze(freeze) for freeze in active_freezes.select_related("service", "environment__service")]
+    """Block while a deployment freeze applies to the environment, unless a rollback is deploying this release."""
+    freezes = Freeze.objects.covering(environment).filter(stops="deployments")
+    freezes = freezes.select_related("service", "environment__service").order_by("pk")
+    reasons = [_describe_freeze(freeze) for freeze in freezes.list_in_effect()]
     for block in find_release_blocks(environment):  # freezes of other environments that a release here also reaches
         reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
+    if reasons and _is_rollback_target(environment, version, commit):
+        return []
     return reasons
 
 
+def _is_rollback_target(environment: Environment, version: str, commit: str) -> bool:
+    """Return True if a started rollback restores this release. It may do so through a pipeline that checks the gate."""
+    runs = Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES)
+    runs = runs.exclude(kind="forward").select_related("target__environment")
+    return any(run.target and identity.is_release(run.target, version, commit) for run in runs)
+
+
 def _describe_freeze(freeze: Freeze) -> str:
-    since = f"{freeze.created_at:%Y-%m-%d %H:%M} UTC"
-    return f"Deployments for {format_scope(freeze)} have been frozen since {since}: {freeze.reason}"
+    schedule = freeze.schedule
+    period = f"since {schedule.to_local(freeze.in_effect_since):%Y-%m-%d %H:%M} {schedule.time_zone}"
+    if freeze.occurrence and freeze.occurrence.ends_at:
+        period += f" (ends {schedule.format_time(freeze.occurrence.ends_at)})"
+    return f"Deployments for {format_scope(freeze)} have been frozen {period}: {freeze.reason}"
 
 
 def check_redeployment_approved(service: Service, environment: Environment, version: str, commit: str) -> list[str]:

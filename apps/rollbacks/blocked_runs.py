@@ -118,6 +118,8 @@ def list_resuming_runs(
 
 def describe_lift_effects(freeze: Freeze) -> str:
     """Describe what would happen if the freeze were lifted now. Runs a constant number of queries."""
+    if freeze.repeat:
+        return "The lifted occurrences will not block the deploy gate. Any others still will."
     if freeze.stops != "rollbacks":
         return "The freeze will no longer block the deploy gate."
     all_blocked = list_freezable_runs(freeze.organisation_id)
@@ -144,6 +146,8 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
         Fact("Reason for lifting", approval_request.rule_reason),
     ]
+    if freeze.starts_at:
+        lift_facts.append(Fact("Schedule", f"Frozen {freeze.schedule}"))
     if freeze.group_id:  # a freeze of all organisations
         lifts_globally = is_installation_operator(approval_request.requester)
         lift_facts.append(Fact("Scope", GLOBAL_LIFT_MESSAGE if lifts_globally else LOCAL_LIFT_MESSAGE))

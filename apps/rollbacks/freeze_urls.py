@@ -8,4 +8,5 @@ app_name = "freezes"
 urlpatterns = [
     path("", freezes.freeze_list, name="list"),
     path("<uuid:freeze_id>/lifting/", freezes.request_lift, name="request_lift"),
+    path("<uuid:freeze_id>/cancellation/", freezes.cancel_freeze, name="cancel"),
 ]

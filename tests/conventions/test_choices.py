@@ -21,6 +21,8 @@ FORM_TO_API_FIELD = {
     "EnvironmentForm.kind": "create_environment kind",
     "EditEnvironmentForm.kind": "change_environment kind",
     "FreezeForm.stops": "create_freeze stops",
+    "FreezeForm.repeat": "create_freeze repeat",
+    "FreezeScheduleForm.repeat": "create_freeze repeat",
     "RoleForm.permission_codes": "create_role permissions",
     "GrantForm.permission_codes": "set_grant permissions",
     "TokenForm.scopes": "create_token scopes",

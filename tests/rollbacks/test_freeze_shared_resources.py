@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 
+from apps.core.clock import database_now, frozen_at
 from apps.deployments import lifecycle as services
+from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
+from apps.deployments.freezes.lifecycle import freeze as create_freeze
 from apps.deployments.models import Freeze, FreezeSwitch
-from apps.readiness.deploy_gate import evaluate_gate
+from apps.readiness.deploy_gate import check_no_freeze, evaluate_gate
 from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -86,3 +91,21 @@ def test_deployment_freeze_blocks_other_environment_on_same_resource(scenario: S
     freeze_production(scenario, stops="deployments")
     reasons = evaluate_gate(other_environment.service, other_environment, "v3").reasons
     assert any(FROZEN_MESSAGE in reason for reason in reasons)
+
+
+def test_scheduled_freeze_blocks_a_shared_resource_only_while_in_effect(scenario: Scenario) -> None:
+    connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
+    twin = create_twin_environment(scenario, connection)
+    start = database_now() + timedelta(days=1)
+    create_freeze(
+        scenario.organisation,
+        by=scenario.rae,
+        stops="deployments",
+        scope="environment",
+        environment=scenario.environment,
+        reason="Holiday",
+        schedule=ScheduleInput(starts_at=start),
+    )
+    assert not check_no_freeze(twin.service, twin, "v3", "")
+    with frozen_at(start):
+        assert check_no_freeze(twin.service, twin, "v3", "")

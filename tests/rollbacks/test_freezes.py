@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from datetime import timedelta
 from io import StringIO
 from pathlib import Path
 from typing import Any
@@ -16,9 +17,12 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.requests import lifecycle
+from apps.core.clock import database_now
+from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Freeze, FreezeSwitch
+from apps.readiness.deploy_gate import check_no_freeze
 from apps.rollbacks import incident_progress
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
@@ -179,3 +183,27 @@ def test_freeze_and_unfreeze_need_only_database_and_two_people(
     assert f"Resumes immediately: {rollback.reference}" in output
     assert not FreezeSwitch.objects.filter(frozen=True).exists()
     assert scenario.run(rollback).state == "succeeded"
+
+
+def test_scheduled_freeze_blocks_neither_a_rollback_nor_its_pipeline(scenario: Scenario) -> None:
+    def is_blocked(version: str) -> bool:
+        return bool(check_no_freeze(scenario.environment.service, scenario.environment, version, ""))
+
+    schedule = ScheduleInput(ends_at=database_now() + timedelta(days=1))
+    freezes.freeze(
+        scenario.organisation,
+        by=scenario.rae,
+        stops="deployments",
+        scope="organisation",
+        reason="Weekend",
+        schedule=schedule,
+    )
+    rollback = scenario.propose()
+    assert is_blocked(rollback.target.version)
+
+    rollback = scenario.run(scenario.approve(rollback), until=lambda run: run.state == "running")
+    assert not is_blocked(rollback.target.version)
+    assert is_blocked("v99")
+
+    assert scenario.run(rollback).state == "succeeded"
+    assert is_blocked(rollback.target.version)

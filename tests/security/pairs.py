@@ -93,6 +93,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_redeployment": "POST deployments:redeployments",
     "list_freezes": "freezes:list",
     "create_freeze": "POST freezes:list",
+    "cancel_freeze": "freezes:cancel",
     "create_lifting": "freezes:request_lift",
     "list_connections": "providers:connections",
     "get_connection": "providers:connection",

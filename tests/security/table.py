@@ -81,6 +81,7 @@ GROUP_VOTE = {"decision": "approve", "plan_hash": "{group_plan_hash}"}
 REDEPLOYMENT_BODY = {"version": "v3", "root_cause": "A typo", "evidence": "A test"}
 NO_PERSONA = frozenset({"unassigned: break-glass is never allowed with a token"})
 REQUIRED_APPROVERS = frozenset({"approver", "founder"})
+FREEZE_AUTHOR = frozenset({"operator"})
 UNFREEZE_APPROVERS = frozenset({"admin", "everything"})  # may freeze; the operator requested it, so cannot vote
 BROAD_SEARCH = {"q": "a"}  # matches most objects, so that the matrix would detect a leak
 INCIDENT = {"incident": "{incident}"}
@@ -352,6 +353,7 @@ DEPLOYMENTS = {
     "deployments:release_production_accounts": requires(ADMINISTER),
     "deployments:mark_separate": requires(ADMINISTER),
     "api:mark_connection_separate": api_write(ADMINISTER, scopes=ADMIN),
+    "freezes:cancel": requires(personas=FREEZE_AUTHOR, body=REASON),
     "freezes:request_lift": requires(FREEZE, ADMINISTER, body=REASON),
     "deployments:redeployments": INTERNAL_ONLY,
     "POST deployments:redeployments": requires(REGISTER_DEPLOYMENTS, body=REDEPLOYMENT_BODY),
@@ -385,6 +387,7 @@ DEPLOYMENTS = {
     "api:create_freeze": api_write(
         FREEZE, scopes=ADMIN, body={**REASON, "stops": "deployments", "scope": "organisation"}
     ),
+    "api:cancel_freeze": api_write(personas=FREEZE_AUTHOR, scopes=ADMIN, body=REASON),
     "api:create_lifting": api_write(FREEZE, ADMINISTER, scopes=ADMIN, body=REASON),
 }
 CONNECTIONS = {

@@ -43,6 +43,7 @@ from apps.communications.updates.lifecycle import post_update
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
 from apps.deployments import lifecycle as deployments
+from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.windows import plan_window
@@ -195,6 +196,15 @@ def _populate(tenant: Tenant, slug: str) -> None:
         environment=environment,
         reason="Hold",
     )
+    scheduled_freeze = deployments.freeze(
+        tenant.organisation,
+        by=people["operator"],
+        stops="deployments",
+        scope="environment",
+        environment=environment,
+        reason="Holiday",
+        schedule=ScheduleInput(starts_at=timezone.now() + timedelta(days=365)),
+    )
     connection = ConnectionFactory(
         organisation=tenant.organisation,
         provider="vercel",
@@ -214,6 +224,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
         "deployment": good_deployment.pk,
         "bad_deployment": bad_deployment.pk,
         "freeze": freeze.pk,
+        "scheduled_freeze": scheduled_freeze.pk,
         "incident": incident.pk,
         "rollback": rollback.pk,
         **_create_rollback_group(tenant, incident, revision),

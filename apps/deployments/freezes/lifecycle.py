@@ -1,16 +1,19 @@
-"""Freezes rollbacks (the kill switch) or deployments (a release freeze), effective on commit."""
+"""Freezes rollbacks (the kill switch) or deployments (a release freeze), on commit or on a schedule."""
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from uuid import UUID
 
 from django.db import transaction
 from django.db.models import F
 
 from apps.accounts.models import Organisation, Person
+from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments import events, permissions, validation
+from apps.deployments.freeze_schedule import Schedule, ScheduleInput
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, lock_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze, Service
@@ -30,15 +33,18 @@ def freeze(
     service: Service | None = None,
     environment: Environment | None = None,
     reason: str,
+    schedule: ScheduleInput | None = None,
 ) -> Freeze:
     """Freeze rollbacks or deployments in an environment, a service, the organisation or all organisations.
 
-    `stops` is "rollbacks" or "deployments". Takes effect immediately. Raises ForbiddenError or InvalidInputError.
+    `stops` is "rollbacks" or "deployments". Takes effect immediately, unless `schedule` has a later start.
+    Raises ForbiddenError or InvalidInputError.
     """
     _validate_scope(stops, scope, service, environment)
     subject_by_scope = {"environment": environment, "service": service}
     permissions.may_freeze(by, scope, subject_by_scope.get(scope)).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=2000)
+    cleaned_schedule = clean_schedule(organisation, schedule, stops=stops, scope=scope) if schedule else None
     if scope == "all":
         return freeze_all(organisation, by=by, stops=stops, reason=reason)
     return _create_freeze(
@@ -49,6 +55,7 @@ def freeze(
         reason=reason,
         service=service if scope == "service" else None,
         environment=environment if scope == "environment" else None,
+        schedule=cleaned_schedule,
     )
 
 
@@ -66,6 +73,21 @@ def freeze_all(organisation: Organisation, *, by: Person | System, stops: str, r
                 tenant, by=actor, stops=stops, scope="all", reason=reason, group_id=group_id
             )
     return freezes_by_organisation[organisation.pk]
+
+
+def clean_schedule(organisation: Organisation, submitted: ScheduleInput, *, stops: str, scope: str) -> Schedule | None:
+    """Return the validated schedule, or None if it has no times. Raises InvalidInputError."""
+    schedule = submitted.clean(default_zone=organisation.time_zone, now=database_now())
+    if schedule and stops != "deployments":
+        raise InvalidInputError(
+            "Only deployment freezes can be scheduled. A rollback freeze starts immediately and lasts until lifted.",
+            field="stops",
+        )
+    if schedule and scope == "all":
+        raise InvalidInputError(
+            "A freeze of all organisations cannot be scheduled. Schedule one in each organisation.", field="scope"
+        )
+    return schedule
 
 
 def _validate_scope(stops: str, scope: str, service: Service | None, environment: Environment | None) -> None:
@@ -90,12 +112,14 @@ def _create_freeze(
     service: Service | None = None,
     environment: Environment | None = None,
     group_id: UUID | None = None,
+    schedule: Schedule | None = None,
 ) -> Freeze:
     """Save a freeze in one organisation and write the audit event.
 
     `stops` is "rollbacks" or "deployments". A rollback freeze also sets the kill switch of each environment in scope.
     """
     lock_organisation(organisation.pk)
+    schedule_fields = asdict(schedule) if schedule else {}
     new_freeze = Freeze(
         organisation=organisation,
         stops=stops,
@@ -105,6 +129,7 @@ def _create_freeze(
         reason=reason,
         created_by_id=by.pk,
         group_id=group_id,
+        **schedule_fields,
     )
     if stops == "rollbacks":
         lock_switches(get_switches(new_freeze), organisation.pk)
@@ -112,5 +137,9 @@ def _create_freeze(
     new_freeze.save(force_insert=True)
     if stops == "rollbacks":
         sync_blocked_connections(organisation.pk)  # reads the active freezes, so it must follow the save
-    record_event(events.FREEZE_CREATED, new_freeze, by=by, stops=stops, scope=format_scope(new_freeze), reason=reason)
+    scope_label = format_scope(new_freeze)
+    if schedule:
+        record_event(events.FREEZE_SCHEDULED, new_freeze, by=by, scope=scope_label, period=str(schedule), reason=reason)
+    else:
+        record_event(events.FREEZE_CREATED, new_freeze, by=by, stops=stops, scope=scope_label, reason=reason)
     return new_freeze

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID
 
 from django.db import transaction
 from django.urls import reverse
-from django.utils import timezone
+from django.utils.text import Truncator
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
@@ -24,8 +25,9 @@ from apps.approvals.states import ApprovalState
 from apps.approvals.voters.slot_matching import require_other_approver
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
-from apps.core.exceptions import ApplicationError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
+from apps.deployments.freeze_schedule import Occurrence
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, recompute_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze
@@ -35,11 +37,14 @@ from apps.timeline.isolation.row_security import unrestricted
 
 LIFT_KIND = "freeze.lift"  # approval request kind
 LIFT_EXPIRES_MINUTES = 24 * 60
+MAX_SCOPE_LABEL_LENGTH = 150  # leaves room for a schedule in the request's title
 
 
 @transaction.atomic
-def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
-    """Create and return an approval request to lift the freeze.
+def request_lift(
+    freeze: Freeze, *, by: Person, reason: str, series: bool = False, occurrence_start: datetime | None = None
+) -> ApprovalRequest:
+    """Create and return an approval request to lift the freeze, or the part that `select_occurrence` returns.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already lifted, a request is already open, or
     no other person may approve.
@@ -50,8 +55,9 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
     # Reload the freeze, which may have changed before the lock was acquired.
     freeze = Freeze.objects.select_related("approval_request").get(pk=freeze.pk)
     _require_active(freeze)
-    last_request = freeze.approval_request
-    if last_request and last_request.state == ApprovalState.OPEN and last_request.expires_at > timezone.now():
+    now = database_now()
+    occurrence = select_occurrence(freeze, now, series=series, occurrence_start=occurrence_start)
+    if freeze.get_open_lift_request(now):
         raise ApplicationError("A request to lift this freeze is already awaiting approval.", code="already_asked")
 
     policy_decision = _get_policy_decision(freeze)
@@ -64,6 +70,17 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
 
     # Only an installation operator's request lifts a global freeze in other organisations too.
     scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
+    content = {"freeze": str(freeze.pk), "stops": freeze.stops, "scope": freeze.scope, "reason": reason}
+    freeze.occurrence_to_lift = occurrence.starts_at if occurrence and freeze.repeat else None
+    if freeze.starts_at:
+        content["extent"] = format_extent(freeze, freeze.occurrence_to_lift)
+        scope_label = Truncator(scope_label).chars(MAX_SCOPE_LABEL_LENGTH)
+        scope_label += f" ({content['extent']})"
+
+    request_options = policy_decision.as_request_kwargs()
+    if occurrence and occurrence.ends_at:  # a request that outlived its occurrence would block one for the next
+        remaining_minutes = (occurrence.ends_at - now) / timedelta(minutes=1)
+        request_options["expires_minutes"] = min(request_options["expires_minutes"], remaining_minutes)
     freeze.approval_request = approval_requests.request_approval(
         organisation=by.organisation,
         kind=LIFT_KIND,
@@ -71,15 +88,99 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
         url=reverse("freezes:list"),
         subject=freeze,
         requester=by,
-        content={"freeze": str(freeze.pk), "stops": freeze.stops, "scope": freeze.scope, "reason": reason},
+        content=content,
         service=freeze.service,
         environment=freeze.environment,
         rule_reason=reason[:300],
-        **policy_decision.as_request_kwargs(),
+        **request_options,
     )
-    freeze.save(update_fields=["approval_request"])
+    freeze.save(update_fields=["approval_request", "occurrence_to_lift"])
     record_event(events.FREEZE_LIFT_REQUESTED, freeze, by=by, reason=reason, stops=freeze.stops, scope=scope_label)
     return freeze.approval_request
+
+
+def select_occurrence(
+    freeze: Freeze, now: datetime, *, series: bool, occurrence_start: datetime | None = None
+) -> Occurrence | None:
+    """Return the occurrence to lift, by default the current or next one, or None for a whole recurring series.
+
+    Raises InvalidInputError, or ApplicationError if the freeze has ended.
+    """
+    upcoming = freeze.get_occurrence(now)
+    if upcoming is None:
+        raise ApplicationError(
+            "This freeze has already ended. Nothing was changed.", code="already_ended", state="ended"
+        )
+    if occurrence_start is None:
+        return None if series and freeze.repeat else upcoming
+    if series:
+        raise InvalidInputError("Lift either one occurrence or the series, not both.", field="occurrence")
+    occurrence = freeze.get_occurrence(max(now, occurrence_start))
+    if occurrence is None or occurrence.starts_at != occurrence_start:
+        raise InvalidInputError(
+            "No occurrence starts at that time, or it has ended or been lifted. Nothing was changed.",
+            field="occurrence",
+        )
+    return occurrence
+
+
+def format_extent(freeze: Freeze, occurrence_start: datetime | None) -> str:
+    """Describe how much of a scheduled freeze a lift removes."""
+    if occurrence_start:
+        return f"only the occurrence starting {freeze.schedule.format_time(occurrence_start)}"
+    if freeze.repeat:
+        return f"the whole {freeze.repeat} series"
+    return str(freeze.schedule)
+
+
+@transaction.atomic
+def cancel(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
+    """Cancel one's own freeze before its first start, and void its lift request.
+
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already lifted or cancelled.
+    """
+    # A vote locks the request before the freeze, so use the same order.
+    lift_requests = ApprovalRequest.objects.filter(
+        organisation_id=freeze.organisation_id, kind=LIFT_KIND, subject_id=str(freeze.pk), state=ApprovalState.OPEN
+    )
+    open_requests = list(lift_requests.select_for_update().order_by("pk"))
+    freeze = _lock_freeze(freeze)
+    now = database_now()
+    permissions.may_cancel_freeze(by, freeze, now).raise_if_denied()
+    reason = validation.clean_text(reason, "reason", limit=2000)
+    _require_active(freeze)
+    freeze.lifted_at = now
+    freeze.lifted_by = by
+    freeze.save(update_fields=["lifted_at", "lifted_by"])
+    for lift_request in open_requests:
+        approval_requests.void(lift_request, by=by, reason="The freeze was cancelled.")
+    period = str(freeze.schedule)
+    record_event(events.FREEZE_CANCELLED, freeze, by=by, scope=format_scope(freeze), period=period, reason=reason)
+    return freeze
+
+
+def _lock_freeze(freeze: Freeze) -> Freeze:
+    """Lock the organisation and then the freeze, and return the freeze reloaded."""
+    lock_organisation(freeze.organisation_id)
+    freezes = Freeze.objects.select_for_update(of=("self",)).select_related("environment__service", "service")
+    return freezes.get(pk=freeze.pk)
+
+
+def _apply_lift_request(freeze: Freeze, approval_request: ApprovalRequest, *, by: EventActor) -> None:
+    """Lift what the approved request names: one occurrence or the whole freeze."""
+    freeze = _lock_freeze(freeze)
+    if freeze.repeat and freeze.approval_request_id != approval_request.pk:
+        raise ApplicationError(
+            "A newer lift request has replaced this one. Nothing was changed.", code="request_replaced"
+        )
+    if freeze.occurrence_to_lift is None:
+        lift(freeze, by=by)
+        return
+    _require_active(freeze)
+    freeze.lifted_occurrences.append(freeze.occurrence_to_lift)
+    freeze.save(update_fields=["lifted_occurrences"])
+    extent = format_extent(freeze, freeze.occurrence_to_lift)
+    record_event(events.FREEZE_SCHEDULE_LIFTED, freeze, by=by, scope=format_scope(freeze), extent=extent)
 
 
 @transaction.atomic
@@ -88,23 +189,21 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
 
     Raises ApplicationError if it is already lifted.
     """
-    lock_organisation(freeze.organisation_id)
-    freeze = (
-        Freeze.objects.select_for_update(of=("self",))
-        .select_related("environment__service", "service")
-        .get(pk=freeze.pk)
-    )
+    freeze = _lock_freeze(freeze)
     _require_active(freeze)
-    freeze.lifted_at = timezone.now()
+    freeze.lifted_at = database_now()
     freeze.lifted_by_id = by.pk
     freeze.save(update_fields=["lifted_at", "lifted_by"])
     if freeze.stops == "rollbacks":  # as opposed to deployments
         # Update the environments' kill switches, which running rollbacks check before each provider request.
         recompute_switches(get_switches(freeze), freeze.organisation_id)
         sync_blocked_connections(freeze.organisation_id)
-    record_event(
-        events.FREEZE_LIFTED, freeze, by=by, stops=freeze.stops.capitalize(), scope=_format_local_scope(freeze)
-    )
+    scope_label = _format_local_scope(freeze)
+    if freeze.starts_at:
+        extent = format_extent(freeze, occurrence_start=None)
+        record_event(events.FREEZE_SCHEDULE_LIFTED, freeze, by=by, scope=scope_label, extent=extent)
+    else:
+        record_event(events.FREEZE_LIFTED, freeze, by=by, stops=freeze.stops.capitalize(), scope=scope_label)
     return freeze
 
 
@@ -132,7 +231,7 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
         )
     operator = CommandLineOperator(requester=requester, approver=approver)
     approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")
-    lift(freeze, by=operator)
+    _apply_lift_request(freeze, approval_request, by=operator)
     if freeze.group_id:  # a global freeze, which has a row in every organisation
         transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))
 
@@ -160,7 +259,7 @@ def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> 
     consume_votes(approval_request)
     freeze = Freeze.objects.get(pk=approval_request.subject_id, organisation_id=approval_request.organisation_id)
     if freeze.lifted_at is None:
-        lift(freeze, by=by)
+        _apply_lift_request(freeze, approval_request, by=by)
         if freeze.group_id and permissions.is_installation_operator(approval_request.requester):
             transaction.on_commit(partial(lift_global_freeze, freeze.group_id))
 
@@ -172,8 +271,9 @@ def _format_local_scope(freeze: Freeze) -> str:
 
 def _require_active(freeze: Freeze) -> None:
     if freeze.lifted_at:
+        state = "cancelled" if freeze.is_cancelled else "lifted"
         raise ApplicationError(
-            "This freeze has already been lifted. Nothing was changed.", code="already_lifted", state="lifted"
+            f"This freeze has already been {state}. Nothing was changed.", code="already_lifted", state=state
         )
 
 

@@ -85,11 +85,9 @@ def find_blocks_in_environment(
     Freezing an environment also blocks every connection that shares a provider account with it. `stops` selects
     freezes by what they prevent: "rollbacks" or "deployments".
     """
-    freezes = Freeze.objects.active().filter(
-        organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES
-    )
+    freezes = Freeze.objects.filter(organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES)
     connection_keys = {str(pk) for pk in connection_ids}
-    blocks = find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at"))
+    blocks = find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at").list_in_effect())
     return [
         block
         for block in blocks

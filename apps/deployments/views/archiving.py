@@ -94,6 +94,6 @@ def _render_confirmation(
         "includes_production": any(candidate.is_production for candidate in environments),
         "blockers": archiving.list_blockers(environments),
         "dependents": archiving.get_dependents(service, request.person),
-        "is_frozen": Freeze.objects.active().filter(in_scope).exists(),
+        "is_frozen": bool(Freeze.objects.filter(in_scope).list_in_effect()),
     }
     return render(request, "deployments/archive.html", context, status=status)

@@ -87,11 +87,11 @@ def build_environment_panels(
         .prefetch_related("connections__connection", prefetch_open_pins())
         .order_by(F("archived_at").desc(nulls_first=True), "created_at")
     )
-    freezes = list(
-        Freeze.objects.active()
-        .filter(organisation_id=service.organisation_id)
+    freezes = (
+        Freeze.objects.filter(organisation_id=service.organisation_id)
         .select_related("service", "environment__service", "created_by")
         .order_by("created_at")
+        .list_in_effect()
     )
     environments = list(queryset)
     now = timezone.now()

@@ -131,7 +131,7 @@ def get_activity_blocker(drill: Drill, environment: Environment) -> str:
     if Rollback.objects.filter(environment=environment).exclude(state__in=sorted(FINAL_STATES)).exists():
         return "Another run is in progress or awaiting approval."
     has_frozen_connection = bool(FreezeSwitch.objects.get(environment=environment).frozen_connections)
-    if has_frozen_connection or Freeze.objects.active().covering(environment).exists():
+    if has_frozen_connection or Freeze.objects.covering(environment).list_in_effect():
         return "A freeze is active."
     if environment.reservations.filter(released_at=None, until__gt=database_now()).exists():
         return "The environment is reserved."

@@ -58,7 +58,7 @@ def _get_freeze_refusal(connection: Connection) -> str:
     with transaction.atomic():
         lock_organisation(connection.organisation_id)
         join_global_freezes(connection.organisation_id)
-    freezes = list(Freeze.objects.active().filter(organisation_id=connection.organisation_id))
+    freezes = Freeze.objects.filter(organisation_id=connection.organisation_id).list_in_effect()
     # A freeze of one service or environment applies only if the connection acts on the same provider account.
     blocking = [freeze for freeze in freezes if freeze.scope not in NARROW_SCOPES]
     blocking += [block.freeze for block in find_shared_blocks(freezes) if block.connection.pk == connection.pk]

@@ -7,8 +7,10 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
+from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments import lifecycle
+from apps.deployments.freezes.forms import FreezeScheduleForm
 from apps.deployments.models import Environment, Freeze, Service
 from apps.providers.views.forms import call_with_form_errors
 
@@ -18,15 +20,15 @@ FREEZE_TYPE_CHOICES = [
 ]
 
 
-class FreezeForm(forms.Form):
-    """The type, scope and reason of a new freeze."""
+class FreezeForm(FreezeScheduleForm):
+    """The type, scope, reason and schedule of a new freeze."""
 
     stops = forms.ChoiceField(label="Freeze type", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
     scope = PickerField(label="Scope", initial="organisation")
     reason = forms.CharField(max_length=2000, widget=forms.Textarea({"rows": 2}))
 
     def __init__(self, person: Person, data: QueryDict | None = None, initial: dict[str, str] | None = None) -> None:
-        super().__init__(data, initial=initial)
+        super().__init__(data, initial=initial, default_zone=person.organisation.time_zone)
         self.person = person
         bind_pickers(self, scope=get_picker("places-to-freeze", person))
 
@@ -43,11 +45,14 @@ class FreezeForm(forms.Form):
                 service=target if isinstance(target, Service) else None,
                 environment=target if isinstance(target, Environment) else None,
                 reason=self.cleaned_data["reason"],
+                schedule=self.get_schedule(),
             ),
         )
 
 
 class LiftFreezeForm(forms.Form):
-    """The reason for lifting a freeze."""
+    """The reason for lifting a freeze and, if it recurs, how much of it to lift."""
 
     reason = forms.CharField(max_length=2000)
+    series = forms.BooleanField(required=False)
+    occurrence = LocalDateTimeField(ahead=True, required=False)

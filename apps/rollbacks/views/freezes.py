@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from django.db.models import QuerySet
+from django.contrib import messages
+from django.db.models import DateTimeField, QuerySet
+from django.db.models.functions import Coalesce
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
@@ -16,13 +18,17 @@ from apps.accounts.rest_api import paginate_history
 from apps.accounts.visibility import can_see, filter_by_visibility, filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError, PermissionResult
+from apps.core.local_times import show_dst_notes
 from apps.deployments import lifecycle, permissions
+from apps.deployments.freeze_models import FreezeState
+from apps.deployments.freeze_schedule import Occurrence
+from apps.deployments.freezes import lifting
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Freeze, Pin
+from apps.playbooks.permissions import may_read
 from apps.rollbacks.blocked_runs import (
     BlockedRun,
     filter_blocked_by,
@@ -31,12 +37,13 @@ from apps.rollbacks.blocked_runs import (
 )
 from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
 
-MAX_LIFTED_FREEZES = 20
+MAX_PAST_FREEZES = 20
+MAX_LIFTED_OCCURRENCES = 3
 
 
 @dataclass(frozen=True)
 class FreezeRow:
-    """An active freeze, with the actions available to the viewer."""
+    """An active or scheduled freeze, with the actions available to the viewer."""
 
     freeze: Freeze
     scope_label: str
@@ -44,6 +51,23 @@ class FreezeRow:
     vote_permission: PermissionResult | None
     held_runs: list[BlockedRun]
     resuming_runs: list[BlockedRun]
+    occurrence: Occurrence
+    is_active: bool
+    may_cancel: bool
+
+    @property
+    def period(self) -> str:
+        return self.freeze.schedule.format_occurrence(self.occurrence)
+
+    @property
+    def lifted_starts(self) -> list[str]:
+        """The starts of the latest occurrences that were lifted."""
+        latest = sorted(self.freeze.lifted_occurrences)[-MAX_LIFTED_OCCURRENCES:]
+        return [self.freeze.schedule.format_time(start) for start in latest]
+
+    @property
+    def lift_extent(self) -> str:
+        return lifting.format_extent(self.freeze, self.freeze.occurrence_to_lift)
 
 
 def _list_visible_unfinished_runs(request: Request) -> list[BlockedRun]:
@@ -61,17 +85,22 @@ def freeze_list(request: Request) -> HttpResponse:
     permissions.may_see_freezes(request.person).raise_if_denied()
     form = FreezeForm(request.person, request.POST or None, initial=request.GET.dict())
     if form.is_valid() and form.create():
+        show_dst_notes(request, form)
         return redirect("freezes:list")
 
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
-    active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
-    unfinished_runs = _list_visible_unfinished_runs(request) if active else []
+    rows = _build_rows(request, list(visible_freezes.active().order_by("-created_at")))
+    scheduled_rows = [row for row in rows if not row.is_active]
+    past_freezes = visible_freezes.exclude(pk__in=[row.freeze.pk for row in rows])
+    ended_at = Coalesce("lifted_at", "repeat_until", "ends_at", output_field=DateTimeField())
     context = {
         "form": form,
-        "freeze_rows": [_build_row(request, freeze, unfinished_runs, active) for freeze in active],
-        "lifted_freezes": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
+        "freeze_rows": [row for row in rows if row.is_active],
+        "scheduled_rows": sorted(scheduled_rows, key=lambda row: row.occurrence.starts_at),
+        "past_freezes": past_freezes.order_by(ended_at.desc())[:MAX_PAST_FREEZES],
+        "may_subscribe": may_read(request.person),
         "pins": paginate_history(request, _get_active_pins(request), order="-since"),
         "may_freeze": permissions.may_freeze_somewhere(request.person),
         "may_request_lift": permissions.may_request_lift(request.person),
@@ -85,23 +114,56 @@ def request_lift(request: Request, freeze_id: str) -> HttpResponse:
     freeze = _get_freeze_or_404(request, freeze_id)
     require_recent_sign_in(request, next_url=reverse("freezes:list"))
     form = LiftFreezeForm(request.POST)
-    if not form.is_valid():
+    if "reason" in form.errors:
         raise InvalidInputError("Enter a reason for lifting the freeze. Nothing was changed.", field="reason")
-    lifecycle.request_lift(freeze, by=request.person, reason=form.cleaned_data["reason"])
+    if not form.is_valid():
+        raise InvalidInputError("Invalid occurrence. Nothing was changed. Reload the page.", field="occurrence")
+    lifecycle.request_lift(
+        freeze,
+        by=request.person,
+        reason=form.cleaned_data["reason"],
+        series=form.cleaned_data["series"],
+        occurrence_start=form.cleaned_data["occurrence"],
+    )
     return redirect("freezes:list")
 
 
-def _build_row(
-    request: Request, freeze: Freeze, unfinished_runs: list[BlockedRun], active_freezes: list[Freeze]
-) -> FreezeRow:
-    """Return a freeze with its open lift request, the runs that it blocks, and those that lifting it would resume."""
-    lift_request = None
-    if freeze.approval_request and freeze.approval_request.state == ApprovalState.OPEN:
-        lift_request = freeze.approval_request
-    vote_permission = may_vote(request.person, lift_request, now=database_now()) if lift_request else None
-    blocked_runs = filter_blocked_by(freeze, unfinished_runs)
-    resuming_runs = list_resuming_runs(freeze, unfinished_runs, active_freezes)
-    return FreezeRow(freeze, format_scope(freeze), lift_request, vote_permission, blocked_runs, resuming_runs)
+@require_POST
+def cancel_freeze(request: Request, freeze_id: str) -> HttpResponse:
+    """Cancel one's own freeze before it starts."""
+    freeze = _get_freeze_or_404(request, freeze_id)
+    require_recent_sign_in(request, next_url=reverse("freezes:list"))
+    lifting.cancel(freeze, by=request.person, reason=request.POST.get("reason", ""))
+    messages.success(request, "Freeze cancelled.")
+    return redirect("freezes:list")
+
+
+def _build_rows(request: Request, freezes: list[Freeze]) -> list[FreezeRow]:
+    """Return a row for each freeze that has not ended."""
+    if not freezes:
+        return []
+    now = database_now()
+    rollback_freezes = attach_shared_connections([freeze for freeze in freezes if freeze.stops == "rollbacks"])
+    unfinished_runs = _list_visible_unfinished_runs(request) if rollback_freezes else []
+    rows = []
+    for freeze in freezes:
+        occurrence = freeze.get_occurrence(now)
+        if occurrence is None:
+            continue
+        lift_request = freeze.get_open_lift_request(now)
+        row = FreezeRow(
+            freeze=freeze,
+            scope_label=format_scope(freeze),
+            approval_request=lift_request,
+            vote_permission=may_vote(request.person, lift_request, now=now) if lift_request else None,
+            held_runs=filter_blocked_by(freeze, unfinished_runs),
+            resuming_runs=list_resuming_runs(freeze, unfinished_runs, rollback_freezes),
+            occurrence=occurrence,
+            is_active=freeze.get_state(now) == FreezeState.ACTIVE,
+            may_cancel=bool(permissions.may_cancel_freeze(request.person, freeze, now)),
+        )
+        rows.append(row)
+    return rows
 
 
 def _get_active_pins(request: Request) -> QuerySet[Pin]:

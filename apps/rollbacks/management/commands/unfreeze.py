@@ -1,6 +1,7 @@
 """Lifts freezes from the command line. Requires the database and two people."""
 
 from typing import Any
+from uuid import UUID
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
@@ -8,14 +9,14 @@ from django.db import transaction
 from apps.accounts.management.errors import as_command_error
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.core.clock import database_now
 from apps.deployments import lifecycle
+from apps.deployments.freeze_models import FreezeState
 from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.lifting import lift_as_operator
+from apps.deployments.freezes.lifting import cancel, format_extent, lift_as_operator, select_occurrence
 from apps.deployments.models import Freeze
 from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.management.arguments import (
-    FreezeScope,
     add_freeze_arguments,
     get_person_by_email,
     resolve_freeze_scope,
@@ -41,6 +42,13 @@ class Command(BaseCommand):
             "--approver", metavar="EMAIL", help="approver who is present; recorded as named by the operator"
         )
         parser.add_argument("--second", metavar="EMAIL", dest="approver", help="deprecated; use --approver")
+        parser.add_argument(
+            "--id", type=UUID, help="select one freeze, which need not be in effect, instead of a scope"
+        )
+        parser.add_argument("--series", action="store_true", help="end a recurring freeze instead of one occurrence")
+        parser.add_argument(
+            "--cancel", action="store_true", help="cancel your own freeze before it starts (needs --id)"
+        )
 
     def handle(self, *args: str, **options: Any) -> None:
         """Request a lift for each freeze of the scope. With --approver, lift it immediately as the operator."""
@@ -51,26 +59,35 @@ class Command(BaseCommand):
                 "--all requires --approver EMAIL, because an approval in the browser covers only one "
                 "organisation. Nothing was changed."
             )
-        frozen_activity = options["stops"]  # such as "rollbacks"
-        freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), frozen_activity)
-        if not freezes:
-            raise CommandError("No matching freeze found. Nothing was changed.")
-        for freeze in freezes:
+        if options["cancel"] and not options["id"]:
+            raise CommandError("--cancel requires --id ID. Nothing was changed.")
+        for freeze in _select_freezes(person, options):
             with as_command_error():
-                self._lift_or_request(freeze, person, approver, options["reason"])
+                if options["cancel"]:
+                    cancel(freeze, by=person, reason=options["reason"])
+                    self.stdout.write(f"Cancelled the deployment freeze for {format_scope(freeze)} {freeze.schedule}.")
+                else:
+                    self._lift_or_request(freeze, person, approver, options["reason"], series=options["series"])
 
-    def _lift_or_request(self, freeze: Freeze, person: Person, approver: Person | None, reason: str) -> None:
+    def _lift_or_request(
+        self, freeze: Freeze, person: Person, approver: Person | None, reason: str, *, series: bool
+    ) -> None:
         """Request approval to lift the freeze, unless a request is open. With an `approver`, lift it immediately."""
         effects = describe_lift_effects(freeze)
         with transaction.atomic():
-            approval_request = _get_open_lift_request(freeze)
+            approval_request = _get_reusable_request(freeze, series=series)
             if approval_request is None:
-                approval_request = lifecycle.request_lift(freeze, by=person, reason=reason)
+                approval_request = lifecycle.request_lift(freeze, by=person, reason=reason, series=series)
             if approver:
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
 
         freeze_label = f"{freeze.stops} for {format_scope(freeze)}"  # `stops` is what is frozen, such as "rollbacks"
-        if approver:
+        if freeze.starts_at:
+            freeze.refresh_from_db(fields=["occurrence_to_lift"])
+            freeze_label += f" ({format_extent(freeze, freeze.occurrence_to_lift)})"
+        if approver and freeze.starts_at:
+            self.stdout.write(f"Lifted the freeze on {freeze_label}.")
+        elif approver:
             self.stdout.write(f"{freeze_label.capitalize()} are no longer frozen.")
         else:
             self.stdout.write(
@@ -80,18 +97,38 @@ class Command(BaseCommand):
         self.stdout.write(effects)
 
 
-def _list_active_freezes(person: Person, target: FreezeScope, stops: str) -> list[Freeze]:
-    """Return the active freezes with exactly this scope. `stops` is what they freeze, such as "rollbacks"."""
-    freezes = Freeze.objects.visible_to(person).active().filter(stops=stops, scope=target.scope)
-    if target.scope == "service":
-        freezes = freezes.filter(service=target.service)
-    if target.scope == "environment":
-        freezes = freezes.filter(environment=target.environment)
-    return list(freezes.select_related("service", "environment__service", "approval_request").order_by("created_at"))
+def _select_freezes(person: Person, options: dict[str, Any]) -> list[Freeze]:
+    """Return the freeze with the given ID, or those in effect with exactly the given scope. Raises CommandError."""
+    freezes = Freeze.objects.visible_to(person).active().order_by("created_at")
+    freezes = freezes.select_related("service", "environment__service", "approval_request")
+    lines = ["No matching freeze found. Nothing was changed."]
+    if options["id"]:
+        # Lifting a global freeze affects other organisations, so it must be requested explicitly.
+        candidates = freezes if options["all"] else freezes.exclude(scope="all")
+        matches = list(candidates.filter(pk=options["id"]))
+    else:
+        target = resolve_freeze_scope(person, options)
+        freezes = freezes.filter(stops=options["stops"], scope=target.scope)
+        if target.scope == "service":
+            freezes = freezes.filter(service=target.service)
+        if target.scope == "environment":
+            freezes = freezes.filter(environment=target.environment)
+        now = database_now()
+        matches = freezes.list_in_effect(now)
+        for freeze in freezes:
+            if freeze.get_state(now) == FreezeState.SCHEDULED:
+                lines.append(f"Use --id {freeze.pk} for the freeze scheduled {freeze.schedule}.")
+    if not matches:
+        raise CommandError("\n".join(lines))
+    return matches
 
 
-def _get_open_lift_request(freeze: Freeze) -> ApprovalRequest | None:
-    approval_request = freeze.approval_request
-    if approval_request and approval_request.state == ApprovalState.OPEN:
-        return approval_request
-    return None
+def _get_reusable_request(freeze: Freeze, *, series: bool) -> ApprovalRequest | None:
+    """Return the open lift request, unless it has expired or lifts a different part of a recurring freeze."""
+    now = database_now()
+    if freeze.repeat:
+        occurrence = select_occurrence(freeze, now, series=series)
+        occurrence_start = occurrence.starts_at if occurrence else None
+        if occurrence_start != freeze.occurrence_to_lift:
+            return None
+    return freeze.get_open_lift_request(now)
