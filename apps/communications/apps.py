@@ -55,7 +55,7 @@ class CommunicationsConfig(AppConfig):
 
     def _register_alert_hooks(self) -> None:
         """Register the paging of responders for alerts and failed verifications."""
-        from apps.communications.notifications import alert_paging, failed_verifications
+        from apps.communications.notifications import alert_paging, delivery, failed_verifications
         from apps.communications.paging import external_pagers, lifecycle, moves, pager_polling
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection.failed_verifications import register_failure_notifier
@@ -68,6 +68,9 @@ class CommunicationsConfig(AppConfig):
             alert_paging.page_for_new_alerts,
             interval_seconds=2,
             due=[alert_paging.get_alerts_to_page],
+        )
+        register_periodic_task(
+            "deliver pages", delivery.deliver_pages, interval_seconds=2, due=[delivery.get_due_page_notifications]
         )
         register_periodic_task(
             "escalate and resolve pages", lifecycle.advance_due_pages, interval_seconds=2, due=[lifecycle.get_due_pages]

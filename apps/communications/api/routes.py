@@ -15,6 +15,7 @@ from apps.communications.api.schemas import NotificationChannelResponse, Notific
 from apps.communications.models import Notification, Route, RouteTiming
 from apps.communications.notifications import routes
 from apps.communications.notifications.channels import get_channel_inventory
+from apps.communications.paging.status import exclude_hidden_pages
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Client
@@ -98,8 +99,10 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
     """Oldest first."""
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    incident_filter = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
+    visibility = get_internal_visibility(request.actor)
+    incident_filter = build_incident_filter(incident.pk, visibility=visibility)
     notifications = Notification.objects.filter(incident_filter).select_related(
         "connection", "route", "person", "device"
     )
+    notifications = exclude_hidden_pages(notifications, visibility)
     return rest_api.paginate(request, notifications, order="created_at", render=NotificationResponse.from_model)

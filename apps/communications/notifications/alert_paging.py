@@ -21,10 +21,11 @@ from apps.communications.notifications.scoped_channels import find_connection, l
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.paging import lifecycle, messages
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Environment
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.alert_incidents import format_title
 from apps.detection.models import Alert, IncidentDetection
-from apps.incidents.models import Incident
+from apps.incidents.duplicates import build_incident_filter, select_survivor_field
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.scope import get_environment_ids
 from apps.providers.models import Connection
 
@@ -34,11 +35,19 @@ MAX_INGESTION_TIME = timedelta(minutes=1)  # from receiving an alert to storing 
 
 def get_unannounced_detections() -> QuerySet[IncidentDetection]:
     """Return the recent detections of open incidents that have no page or notification for their severity."""
+    chat_environments = EnvironmentConnection.objects.filter(role=CHAT_ROLE).values("environment")
+    affected_with_chat = AffectedEnvironment.objects.filter(
+        incident=OuterRef("survivor_id"), environment__in=chat_environments
+    )
+    has_chat = Q(survivor_environment__in=chat_environments) | Exists(affected_with_chat)
     is_recent = Q(raised_at__gt=Now() - SWEEP_WINDOW)
     is_urgent = Q(severity__in=URGENT_SEVERITIES, raised_at__gt=Now() - URGENT_SWEEP_WINDOW)
     has_open_survivor = Q(incident__merged_into__isnull=False, incident__merged_into__resolved_at=None)
-    detections = IncidentDetection.objects.filter(
-        is_recent | is_urgent, Q(incident__resolved_at=None) | has_open_survivor
+    detections = IncidentDetection.objects.alias(
+        survivor_id=select_survivor_field("pk"), survivor_environment=select_survivor_field("environment")
+    )
+    detections = detections.filter(
+        is_urgent | (is_recent & has_chat), Q(incident__resolved_at=None) | has_open_survivor
     )
 
     key = Concat(Value("alarm:"), OuterRef("pk"), Value(":"), OuterRef("severity"), output_field=TextField())
@@ -55,6 +64,12 @@ def page_on_call() -> int:
 def get_alerts_to_page() -> QuerySet[Alert]:
     """Return the alerts whose page is due."""
     return Alert.objects.filter(page_due_at__lte=Now())
+
+
+def has_unannounced_signal(incident: Incident) -> bool:
+    """Return whether a worker is about to announce one of the incident's detections or alerts."""
+    detections = get_unannounced_detections().filter(build_incident_filter(incident.pk))
+    return detections.exists() or get_alerts_to_page().filter(incident=incident).exists()
 
 
 def page_for_new_alerts() -> int:
@@ -115,6 +130,8 @@ def _find_raising_alert(incident: Incident, detection: IncidentDetection) -> Ale
     """Return the alert that was marked as paged just before the detection was stored. None for other signals."""
     ingestion_period = (detection.raised_at - MAX_INGESTION_TIME, detection.raised_at)
     alerts = incident.alerts.filter(paged_at__range=ingestion_period, rule__severity=detection.severity)
+    # After a merge, alerts from one webhook can match several detections.
+    alerts = alerts.exclude(Exists(incident.pages.filter(alert=OuterRef("pk"), severity=detection.severity)))
     return alerts.order_by("-paged_at", "-rule__externally_visible", "began_at", "pk").first()
 
 

@@ -22,6 +22,7 @@ from apps.communications.notifications.send_methods import REQUEST_CLOSED_MESSAG
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
 from apps.communications.paging.external_pagers import is_obsolete
+from apps.communications.paging.messages import mask_secret_link
 from apps.communications.subscribers import mailing
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_queue, run_phases
@@ -35,7 +36,7 @@ LEASE_DURATION = timedelta(seconds=30)  # exceeds the call timeout; the retry de
 TIMEOUT_SECONDS = 10.0
 BACKOFF_SECONDS = (2, 5, 15, 60, 120, 300, 600, 900)
 MAX_ATTEMPTS = 12
-MAX_THREAD_ROOT_ATTEMPTS = 200  # retried for each reply waiting on it
+MAX_EXTENDED_ATTEMPTS = 200  # about two days
 REFERENCE_KEYS = ("ts", "incident", "id")
 MAX_URL_LENGTH = 500
 MAX_ERROR_LENGTH = 500
@@ -62,6 +63,7 @@ _PENDING_THREAD_ROOT = Notification.objects.filter(
     state__in=["waiting", "sending"],
 ).exclude(pk=OuterRef("pk"))
 _IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_PENDING_THREAD_ROOT)
+_IS_ROUTINE = Q(page_level="", pager_state="")  # neither pages anyone nor changes a page at an external pager
 
 
 def get_due_notifications() -> QuerySet[Notification]:
@@ -73,8 +75,19 @@ def get_due_notifications() -> QuerySet[Notification]:
 def deliver_due() -> int:
     """Queue any missed messages and send those that are due. Return the number delivered. Idempotent."""
     run_phases(dispatcher.sweep)
-    due = get_due_notifications().order_by("subscribers", "next_attempt_at", "created_at")  # subscriber emails last
+    due = get_due_notifications().alias(is_routine=_IS_ROUTINE)
+    due = due.order_by("is_routine", "subscribers", "next_attempt_at", "created_at")  # pages first, subscribers last
     return sum(process_queue(due, _deliver, lease=LEASE_DURATION))  # each delivery can unblock later notices
+
+
+def get_due_page_notifications() -> QuerySet[Notification]:
+    return get_due_notifications().exclude(_IS_ROUTINE)
+
+
+def deliver_pages() -> int:
+    """Send the pages that are due, even while `deliver_due` waits for a slow provider. Return the number delivered."""
+    due = get_due_page_notifications().order_by("attempts", "next_attempt_at")  # a retry is likely to be slow again
+    return sum(process_queue(due, _deliver, lease=LEASE_DURATION))
 
 
 def _deliver(notification_id: UUID) -> bool:
@@ -203,7 +216,7 @@ def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     this_attempt_unsent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
     earlier_attempts_unsent = notification.attempts == 1 or notification.unsent
     locked.unsent = this_attempt_unsent and earlier_attempts_unsent
-    locked.last_error = "" if succeeded else outcome.message[:MAX_ERROR_LENGTH]
+    locked.last_error = "" if succeeded else mask_secret_link(locked, outcome.message)[:MAX_ERROR_LENGTH]
     _advance_state(locked, outcome)
     locked.save()
     return locked.state == "delivered"
@@ -233,12 +246,13 @@ def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
     """If the portal's own mail server did not take this email, postpone its other queued emails until the same retry.
 
     Otherwise each of them would wait for the unresponsive server in turn and delay all other notifications.
+    Pages are never postponed, because the failure may concern only this recipient.
     """
     uses_portal_mail_server = not notification.connection_id and not notification.device_id
     if not uses_portal_mail_server or outcome.kind is not OutcomeKind.NOT_SENT:
         return
     waiting_emails = Notification.objects.filter(
-        connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
+        _IS_ROUTINE, connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
     ).exclude(pk=notification.pk)
     due = waiting_emails.filter(next_attempt_at__lt=notification.next_attempt_at).select_for_update(skip_locked=True)
     due_ids = list(due.values_list("pk", flat=True))
@@ -278,9 +292,10 @@ def _should_give_up(notification: Notification, outcome: Outcome) -> bool:
     # A problem with the email sender's quota or credentials can be fixed, so it is retried too.
     is_retryable = outcome.retryable or mailing.is_sender_rejection(notification, outcome)
     is_permanent = outcome.kind is OutcomeKind.REJECTED and not is_retryable
-    # The first message of a chat thread gets more attempts, because replies are waiting for it.
+    # The first message of a chat thread gets more attempts, because replies are waiting for it. So does a state change
+    # at an external pager, whose incident would otherwise stay open.
     is_thread_root = notification.reason.startswith(THREAD_ROOT_PREFIX)
-    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if is_thread_root else MAX_ATTEMPTS
+    max_attempts = MAX_EXTENDED_ATTEMPTS if is_thread_root or notification.trigger_id else MAX_ATTEMPTS
     return is_permanent or notification.attempts >= max_attempts
 
 

@@ -85,6 +85,8 @@ def get_send_method(notification: Notification) -> SendMethod:
     if notification.delivery_channel in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notification)
     if notification.trigger:
+        if notification.connection.removed_at:
+            return _build_rejecting_method("The connection was removed. Update the incident at the pager by hand.")
         call = external_pagers.build_state_change_call(notification.trigger, notification.pager_state)
         method = _get_call_method(provider, notification.connection, call)
         return SendMethod(method.send)  # setting a state twice is harmless, so a retry needs no lookup

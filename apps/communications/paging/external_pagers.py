@@ -23,7 +23,9 @@ ACTION_BY_STATE: dict[str, str] = {PageState.ACKNOWLEDGED: "acknowledge", PageSt
 # Conditions on a notification. A merged incident is stored as resolved, but continues in its survivor.
 _IS_OWN_INCIDENT_RESOLVED = Q(incident__merged_into=None, incident__resolved_at__isnull=False)
 _IS_SURVIVOR_RESOLVED = Q(incident__merged_into__resolved_at__isnull=False)
-_IS_RESOLVED = _IS_OWN_INCIDENT_RESOLVED | _IS_SURVIVOR_RESOLVED | Q(page__resolved_at__isnull=False)
+_IS_INCIDENT_RESOLVED = _IS_OWN_INCIDENT_RESOLVED | _IS_SURVIVOR_RESOLVED
+# A trigger follows its page, which stays open if the incident is reopened before a worker closes it.
+_IS_RESOLVED = Q(page__resolved_at__isnull=False) | (Q(page=None) & _IS_INCIDENT_RESOLVED)
 _IS_ACKNOWLEDGED = Q(page__acknowledged_at__isnull=False)
 
 
@@ -43,7 +45,8 @@ def is_obsolete(notification: Notification) -> bool:
     if notification.trigger:
         return notification.pager_state != notification.trigger.pager_state
     is_page = bool(notification.page_level or notification.pager_state)
-    return is_page and Notification.objects.filter(_IS_RESOLVED | _IS_ACKNOWLEDGED, pk=notification.pk).exists()
+    is_handled = _IS_INCIDENT_RESOLVED | _IS_RESOLVED | _IS_ACKNOWLEDGED
+    return is_page and Notification.objects.filter(is_handled, pk=notification.pk).exists()
 
 
 def get_outdated_triggers() -> QuerySet[Notification]:
@@ -80,6 +83,7 @@ def _queue_state_change(trigger: Notification) -> int:
         # With this prefix, a worker of the previous version sends a note instead of a new page.
         reason=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
         incident=trigger.incident,
+        page=trigger.page,
         trigger=trigger,
         pager_state=new_state,
     )

@@ -41,8 +41,12 @@ class PageCause:
 
 def lock_incident(incident_id: UUID) -> Incident:
     """Lock and return the incident or, if it was merged, the one that it was merged into."""
-    incident = Incident.objects.select_for_update(no_key=True).get(pk=incident_id)
-    return lock_incident(incident.merged_into_id) if incident.merged_into_id else incident
+    # Locking a duplicate before its survivor could deadlock with a further merge, which uses the opposite order.
+    incident = Incident.objects.unmerged().select_for_update(no_key=True).filter(pk=incident_id).first()
+    if incident:
+        return incident
+    survivor_id = Incident.objects.values_list("merged_into", flat=True).get(pk=incident_id)
+    return lock_incident(survivor_id)
 
 
 def build_page(incident: Incident, cause: PageCause) -> Page:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 from uuid import UUID
 
@@ -61,6 +62,11 @@ def get_outgoing_text(notification: Notification) -> str:
     """Return the text to send. A page's secret link is not stored, because others can read the notification log."""
     url = get_acknowledgement_url(notification)
     return f"{notification.text}\n\nAcknowledge: {url}" if url else notification.text
+
+
+def mask_secret_link(notification: Notification, error: str) -> str:
+    """Remove the link's token, even if truncated, from a provider's error. A spam filter may quote the link."""
+    return re.sub(rf"{notification.pk.hex}\.[\w-]+", "…", error)
 
 
 def get_linked_notification(token: str) -> Notification:

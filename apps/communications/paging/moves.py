@@ -9,12 +9,15 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
+from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Page, PageLevel, PageState
+from apps.communications.notifications.alert_paging import has_unannounced_signal
 from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
 from apps.communications.notifications.personal_messages import URGENT_SEVERITIES, is_urgent
 from apps.communications.paging import lifecycle, recipients
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
+from apps.deployments.models import EnvironmentConnection
 from apps.incidents.events import MOVED
 from apps.incidents.models import Incident
 from apps.incidents.scope import get_environment_ids
@@ -29,7 +32,12 @@ def get_moved_incidents() -> QuerySet[Incident]:
     later_pages = pages.filter(routed_at__gte=OuterRef("occurred_at"))
     has_outdated_page = Exists(moves.filter(Exists(earlier_pages)))
     has_unpaged_move = Exists(moves.filter(~Exists(later_pages), occurred_at__gt=Now() - SWEEP_WINDOW))
-    return Incident.objects.active().filter(has_outdated_page | (Q(severity__in=URGENT_SEVERITIES) & has_unpaged_move))
+
+    # If no one was paged so far and the new team has no pager, the announcement in its chat is enough.
+    links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"))
+    is_chat_enough = Exists(links.filter(role=CHAT_ROLE)) & ~Exists(links.filter(role=PAGING_ROLE))
+    needs_first_page = Q(severity__in=URGENT_SEVERITIES) & has_unpaged_move & ~is_chat_enough
+    return Incident.objects.active().filter(has_outdated_page | needs_first_page)
 
 
 def transfer_pages() -> int:
@@ -46,6 +54,8 @@ def _transfer(incident: Incident) -> bool:
 
     affected_ids = get_environment_ids(incident)
     pages = list(Page.objects.unresolved().filter(incident=incident).order_by("severity", "triggered_at"))
+    if not pages and has_unannounced_signal(incident):  # its own page will go to the new team
+        return False
     new_team_pages = [page for page in pages if _is_with_new_team(page)]
     old_team_pages = [page for page in pages if page not in new_team_pages and page.environment_id not in affected_ids]
     unanswered = [page for page in old_team_pages if page.state == PageState.TRIGGERED]
@@ -55,14 +65,11 @@ def _transfer(incident: Incident) -> bool:
     kept_pages = Page.objects.unresolved().filter(incident=incident)
     kept_pages.exclude(environment__in=affected_ids).update(environment=incident.environment)
 
-    pagers = recipients.list_pagers(incident.environment)
-    # If no one was paged so far and the new team has no pager, the announcement in its chat is enough.
-    is_chat_enough = not pages and not pagers and CHAT_ROLE in incident.environment.connected_roles
-    needs_first_page = is_urgent(incident) and not new_team_pages and not is_chat_enough
+    needs_first_page = is_urgent(incident) and not new_team_pages
     if not unanswered and not needs_first_page:
         return False
     cause = _build_cause(incident, unanswered or old_team_pages)
-    lifecycle.trigger(lifecycle.build_page(incident, cause), pagers)
+    lifecycle.trigger(lifecycle.build_page(incident, cause), recipients.list_pagers(incident.environment))
     return True
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from django.db.models import Prefetch, QuerySet
+from django.db.models import Prefetch, Q, QuerySet
 
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.communications.models import Notification, Page, PageLevel
@@ -44,6 +44,14 @@ def get_pages(incident: Incident, visibility: Visibility) -> QuerySet[Page]:
     notifications = Notification.objects.select_related("person", "connection")
     pages = filter_by_visibility(Page.objects.filter(incident=incident), visibility)
     return pages.select_related("acknowledged_by").prefetch_related(Prefetch("notifications", notifications))
+
+
+def exclude_hidden_pages(notifications: QuerySet[Notification], visibility: Visibility) -> QuerySet[Notification]:
+    """Exclude the notifications about pages whose environment is outside `visibility`."""
+    if visibility.unrestricted:
+        return notifications
+    visible_pages = filter_by_visibility(Page.objects.all(), visibility)
+    return notifications.filter(Q(page=None) | Q(page__in=visible_pages))
 
 
 def list_recipients(page: Page) -> list[Recipient]:

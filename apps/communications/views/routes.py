@@ -19,6 +19,7 @@ from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import routes as notification_routes
 from apps.communications.notifications.channels import Channel, get_channel_inventory
 from apps.communications.outbox import outbox
+from apps.communications.paging.status import exclude_hidden_pages
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
 from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, ExternalIncidentForm, RouteForm
@@ -126,6 +127,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
     notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=mailing.REASON_PREFIX)
+    notifications = exclude_hidden_pages(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"
     )

@@ -1,17 +1,26 @@
 """Pages in PagerDuty follow the incident, without any notification rule."""
 
-import pytest
+from importlib import import_module
 
+import pytest
+from django.db import connection
+
+from apps.communications.events import NOTICE_FAILED
 from apps.communications.models import Notification, Page
+from apps.communications.notifications.delivery import MAX_ATTEMPTS
+from apps.communications.outbox.outbox import enqueue
 from apps.communications.paging import lifecycle
-from apps.communications.paging.external_pagers import enqueue_trigger
+from apps.communications.paging.external_pagers import enqueue_trigger, queue_state_changes
 from apps.communications.paging.pager_polling import poll_pagers
 from apps.incidents import lifecycle as incidents
+from apps.incidents.corrections import correct
 from apps.incidents.merging import merge
 from apps.incidents.scope_changes import move
 from apps.providers import registry
+from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config
-from rollback_portal.sdk.contract import ActionCall, AttemptContext
+from apps.timeline.models import Event
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, Outcome, OutcomeKind
 from tests.communications.support.paging import (
     list_paged_addresses,
     list_pagerduty_incidents,
@@ -119,3 +128,80 @@ def test_moving_manually_declared_incident_pages_if_urgent(team, pagerduty, seve
     move(incident, team.add_environment("billing", paging=pagerduty), by=team.primary)
     run_workers()
     assert Notification.objects.filter(connection=pagerduty, state="delivered").count() == page_count
+
+
+def test_old_team_gets_no_notes_after_move(team, pagerduty):
+    new_pager = copy_connection(pagerduty, **load_config(pagerduty).credentials)
+    team.connect("paging", pagerduty)
+    incident = team.page().incident
+    move(incident, team.add_environment("billing", paging=new_pager), by=team.primary)
+    run_workers()
+    correct(incident, by=team.primary, title="Ledger is corrupt")
+    run_workers()
+    notes = Notification.objects.filter(text__contains="Ledger is corrupt", state="delivered")
+    assert [note.connection for note in notes] == [new_pager]
+
+
+def test_page_and_pagerduty_agree_after_immediate_reopening(team, pagerduty, provider_simulators):
+    team.connect("paging", pagerduty)
+    incident = team.page().incident
+    incidents.resolve(incident, by=team.primary, anyway=True)
+    queue_state_changes()
+    incidents.reopen(incident, by=team.primary, reason="Resolved by mistake")
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == [Page.objects.get().state]
+
+
+def test_alert_that_reopens_incident_pages_again(team, pagerduty, provider_simulators):
+    team.connect("paging", pagerduty)
+    page = team.page()
+    incidents.resolve(page.incident, by=team.primary, anyway=True)
+    run_workers()
+    team.send_alert(page.title, since=page.alert.began_at)
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == ["resolved", "triggered"]
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_replaced_pager_is_resolved_or_failure_is_recorded(team, pagerduty, provider_simulators, is_removed):
+    team.connect("paging", pagerduty)
+    incident = team.page().incident
+    team.environment.connections.update(connection=copy_connection(pagerduty, **load_config(pagerduty).credentials))
+    if is_removed:
+        connections.remove(pagerduty, by=team.admin)
+    poll_pagers()
+    incidents.resolve(incident, by=team.primary, anyway=True)
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == ["triggered" if is_removed else "resolved"]
+    assert Event.objects.filter(incident=incident, kind=NOTICE_FAILED.name).exists() == is_removed
+
+
+def test_resolution_outlasts_long_pagerduty_outage(team, pagerduty, provider_simulators, monkeypatch):
+    team.connect("paging", pagerduty)
+    incidents.resolve(team.page().incident, by=team.primary, anyway=True)
+    with monkeypatch.context() as patch:
+        provider_class = type(registry.get_provider("pagerduty"))
+        patch.setattr(provider_class, "apply", lambda *arguments: Outcome(OutcomeKind.NOT_SENT, "Connection refused"))
+        for _ in range(MAX_ATTEMPTS):
+            run_workers()
+            skip_minutes(15)
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == ["resolved"]
+
+
+def test_migration_tracks_only_triggers_of_open_incidents(team, pagerduty, chat, provider_simulators):
+    survivor, duplicate, resolved = IncidentFactory.create_batch(3, environment=team.environment)
+    for reason, incident in {"open": survivor, "merged": duplicate, "resolved": resolved, "test": None}.items():
+        enqueue(pagerduty, "Down", reason=reason, subject=f"P1 {reason}", incident=incident)
+    enqueue(pagerduty, "Renamed", reason="corrected:1", incident=survivor)
+    enqueue(chat, "Down", reason="chat", incident=survivor)
+    merge(duplicate, survivor, by=team.primary)
+    incidents.resolve(resolved, by=team.primary)
+    run_workers()
+
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.communications.migrations.0014_pages").TRACK_OPEN_TRIGGERS)
+    assert set(Notification.objects.exclude(pager_state="").values_list("reason", flat=True)) == {"open", "merged"}
+    incidents.resolve(survivor, by=team.primary)
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == ["resolved", "resolved", "triggered", "triggered"]

@@ -30,6 +30,7 @@ WORKER_TASKS = (
     moves.transfer_pages,
     lifecycle.advance_due_pages,
     external_pagers.queue_state_changes,
+    delivery.deliver_pages,
     delivery.deliver_due,
 )
 
