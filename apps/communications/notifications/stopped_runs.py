@@ -40,6 +40,7 @@ from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
+from apps.providers.models import Connection
 from apps.rollbacks import events
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events
@@ -250,7 +251,8 @@ def _queue_notifications(
 
     channel_names = []
     environment_ids = [member.environment_id for member in stoppage.members]
-    for chat in list_run_connections("chat", incident, *environment_ids):
+    chats = list_run_connections("chat", incident, *environment_ids)
+    for chat in chats:
         text = render(group_progress.get_channel_visibility(chat, incident)).text
         post_and_mention(
             chat,
@@ -275,7 +277,7 @@ def _queue_notifications(
         incident=incident,
     )
     channel_names += _list_personal_channel_names(channels, urgent_ids)
-    channel_names += _queue_for_routes(incident, message, round_key, used_channel_names=channel_names)
+    channel_names += _queue_for_routes(incident, message, round_key, chats, channels)
 
     pagers = list_run_connections(PAGING_ROLE, incident, run.environment_id)
     if pagers:
@@ -288,20 +290,30 @@ def _queue_notifications(
 
 
 def _queue_for_routes(
-    incident: Incident, message: StoppedMessage, round_key: str, used_channel_names: Sequence[str]
+    incident: Incident,
+    message: StoppedMessage,
+    round_key: str,
+    chats: Sequence[Connection],
+    channels: RecipientChannels,
 ) -> list[str]:
     """Queue the message for each internal notification rule (route) that sends chat or email immediately.
 
-    Skip the connections in `used_channel_names`, which already have it. Return the names of the rules used.
+    Each chat and address gets it once; `chats` and the people in `channels` already have it. Return the rules' names.
     """
+    notified_chats = set(chats)
+    notified_emails = {person.email.lower() for person in channels.people if channels.can_email(person)}
     route_names: list[str] = []
     for route in list_eligible_routes(incident, Visibility.INTERNAL):
-        is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
-        if not is_chat_or_email or route.timing != RouteTiming.AT_ONCE:
+        if route.timing != RouteTiming.AT_ONCE:
             continue
-        if route.connection.name in [*used_channel_names, *route_names]:
+        emails = [email for email in route.recipients if email.lower() not in notified_emails]
+        if is_email_provider(route.connection.provider) and emails:
+            notified_emails.update(email.lower() for email in emails)
+        elif get_chat_provider(route.connection) and route.connection not in notified_chats:
+            notified_chats.add(route.connection)
+        else:
             continue
-        fields: NotificationFields = {"incident": incident, "route": route, "recipients": route.recipients}
+        fields: NotificationFields = {"incident": incident, "route": route, "recipients": emails}
         enqueue(route.connection, message.text, reason=f"{round_key}:{route.pk}", subject=message.subject, **fields)
         route_names.append(route.name)
     return route_names
