@@ -15,6 +15,7 @@ class CommunicationsConfig(AppConfig):
         self._register_signal_receivers()
         self._register_alert_hooks()
         self._register_notification_tasks()
+        self._register_past_recipient_tasks()
         self._register_runner_tasks()
         self._register_chat_tasks()
         self._register_status_page_tasks()
@@ -146,6 +147,31 @@ class CommunicationsConfig(AppConfig):
             follow_up_alerts.queue_warnings,
             interval_seconds=5,
             due=[follow_up_alerts.get_failed_stages],
+        )
+
+    def _register_past_recipient_tasks(self) -> None:
+        """Register the periodic tasks that keep the recipients of earlier messages informed."""
+        from apps.communications.notifications import incident_notices, scope_announcements
+        from apps.communications.subscribers import maintenance_notifications
+        from apps.core.periodic_tasks import register_periodic_task
+
+        register_periodic_task(
+            "announce incident scope changes",
+            scope_announcements.announce_missed_changes,
+            interval_seconds=30,
+            due=[scope_announcements.get_recently_rescoped_incidents],
+        )
+        register_periodic_task(
+            "notify past incident recipients",
+            incident_notices.notify_past_recipients,
+            interval_seconds=20,
+            due=[incident_notices.get_incidents_to_reconcile],
+        )
+        register_periodic_task(
+            "notify past maintenance recipients",
+            maintenance_notifications.notify_past_recipients,
+            interval_seconds=30,
+            due=[maintenance_notifications.get_maintenance_to_reconcile],
         )
 
     def _register_runner_tasks(self) -> None:

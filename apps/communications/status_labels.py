@@ -153,6 +153,18 @@ Manage your subscription or unsubscribe:
 EMAIL_NEXT_UPDATE = "Next update by {time}."
 EMAIL_STATUS_PAGE = "Status page:\n{page}"
 
+# Notices to past recipients. "Listed", because removing a component from the page does not end its impact.
+WITHDRAWN = "No longer listed as affecting you"
+REINSTATED = "Affecting you again"
+INCIDENT_WITHDRAWN_BODY = "This incident is no longer listed as affecting you or the services that you follow."
+INCIDENT_REINSTATED_BODY = "This incident is again listed as affecting you or the services that you follow."
+INCIDENT_SCOPE_CHANGED = "The services that this incident affects have changed."
+INCIDENT_NOT_FOLLOWED = "Updates about this incident are no longer posted here."
+MAINTENANCE_WITHDRAWN_BODY = "This maintenance is no longer listed for the services that you follow."
+MAINTENANCE_CANCELLED_BODY = "This maintenance has been cancelled."
+MAINTENANCE_ENDED = "Maintenance ended"
+MAINTENANCE_ENDED_BODY = "The maintenance window has ended."
+
 # Invalid links.
 LINK_INVALID = "This link is incomplete or invalid. Copy the full link from the original {source}."
 LINK_INACTIVE = "This link {ended}. Ask the sender for a new link."

@@ -145,7 +145,7 @@ def test_subscriber_of_an_additional_component_is_emailed_once(billing, incident
     open_status_page(billing, mail=mail)
     subscriptions.confirm(subscriptions.request_subscription(billing.organisation, "ada@agency.example"))
     update = post_update(incident, by=ian, audience="public", text="We are investigating.")
-    assert [subscription.email for subscription in mailing._get_recipients(update)] == ["ada@agency.example"]
+    assert [subscription.email for subscription in mailing.list_followers(update.incident)] == ["ada@agency.example"]
 
 
 def test_any_failing_environment_guards_the_resolution(environment, billing, incident, ian) -> None:

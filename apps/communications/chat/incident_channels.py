@@ -15,17 +15,19 @@ from typing import NamedTuple
 from uuid import UUID, uuid4
 
 from django.db import transaction
-from django.db.models import F, QuerySet
+from django.db.models import Exists, F, Q, QuerySet
 from django.db.models.functions import Now
 from django.utils.text import slugify
 
 from apps.communications import events
 from apps.communications.chat import accounts, live_messages
 from apps.communications.models import IncidentChannel, LiveMessageKind, Notification
+from apps.communications.notifications.scoped_channels import CHAT_ROLE
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX, enqueue
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_queue
+from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
@@ -53,14 +55,19 @@ class ChatLink:
 
 
 def get_chat_link(incident: Incident) -> ChatLink | None:
-    """Return the link to the incident's channel or else its thread, or None if it has neither yet."""
-    channels = IncidentChannel.objects.filter(incident=incident).exclude(url="")
+    """Return the link to the incident's channel or else its thread, or None if it has neither yet.
+
+    If the primary environment has a chat, only that one counts, so the link follows a move.
+    """
+    primary_chats = EnvironmentConnection.objects.filter(environment=incident.environment_id, role=CHAT_ROLE)
+    is_current = Q(connection__in=primary_chats.values("connection")) | ~Exists(primary_chats)
+    channels = IncidentChannel.objects.filter(is_current, incident=incident).exclude(url="")
     channel = channels.annotate(connection_name=F("connection__name")).first()
     if channel:
         return ChatLink(f"#{channel.name} in {channel.connection_name}", channel.url)
 
     thread_roots = Notification.objects.filter(incident=incident, reason=f"{THREAD_ROOT_PREFIX}{incident.pk}")
-    linkable_roots = thread_roots.exclude(external_url="").order_by("created_at")
+    linkable_roots = thread_roots.filter(is_current).exclude(external_url="").order_by("created_at")
     root = linkable_roots.values("external_url", "connection__name").first()
     if root is None:
         return None

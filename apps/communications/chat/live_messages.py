@@ -18,6 +18,7 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
+from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.self_approval import needs_no_approvers
@@ -27,13 +28,14 @@ from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts, group_progress
 from apps.communications.chat.buttons import build_approval_buttons
 from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
+from apps.communications.notifications.routes import has_eligible_route
 from apps.communications.outbox.formats import get_chat_provider
-from apps.communications.status_labels import MILESTONES, PHASES
+from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
 from apps.communications.time_format import format_local_time
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
-from apps.incidents.scope import describe_environments
+from apps.incidents.scope import describe_environments, for_viewer, get_environment_ids
 from apps.incidents.states import IncidentState
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
@@ -201,10 +203,7 @@ def build_card(notification: Notification, kind: str) -> CardContent:
 
     if kind == LiveMessageKind.INCIDENT:
         incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
-        if is_internal_chat(notification.required_connection):
-            card = replace(build_internal_card(incident), mentions=tuple(notification.mentions))
-        else:
-            card = build_public_card(incident)
+        card = _build_incident_card(incident, notification)
         return CardContent(card, is_final=incident.state == IncidentState.RESOLVED)
 
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
@@ -213,6 +212,25 @@ def build_card(notification: Notification, kind: str) -> CardContent:
         return _build_group_card(approval_request, notification.required_connection)
     card = _build_approval_card(approval_request, notification.required_connection)
     return CardContent(card, is_final=approval_request.state != ApprovalState.OPEN)
+
+
+def _build_incident_card(incident: Incident, notification: Notification) -> Message:
+    """Build the card that this chat may see. Once the incident has left the chat, only its state stays current."""
+    chat = notification.required_connection
+    is_internal = is_internal_chat(chat)
+    visibility = group_progress.get_channel_visibility(chat, incident)
+    if not visibility.unrestricted and has_eligible_route(incident, chat):
+        visibility = FULL_VISIBILITY
+    is_following = visibility.unrestricted or not visibility.environments.isdisjoint(get_environment_ids(incident))
+    if not is_following:
+        merged_label, _ = MILESTONES["merged"]
+        state_label = merged_label if incident.merged_into_id else str(IncidentState(incident.state).label)
+        original_headline = (notification.text,) if is_internal else ()
+        return Message(title=state_label, text=INCIDENT_NOT_FOLLOWED, facts=original_headline)
+    if not is_internal:
+        return build_public_card(incident)
+    card = build_internal_card(for_viewer(incident, visibility), chat)
+    return replace(card, mentions=tuple(notification.mentions))
 
 
 def _build_group_card(approval_request: ApprovalRequest, connection: Connection) -> CardContent:
@@ -327,8 +345,8 @@ def is_internal_chat(connection: Connection) -> bool:
     return not external_routes.exists()
 
 
-def build_internal_card(incident: Incident) -> Message:
-    """Build an incident card for the team, with links to the incident's page and its channel."""
+def build_internal_card(incident: Incident, chat: Connection | None = None) -> Message:
+    """Build an incident card for the team, with links to its page and to its channel in `chat`, or its newest one."""
     incident_url = settings.BASE_URL + incident.get_absolute_url()
     if survivor := incident.merged_into:
         button = Button(f"View {survivor.reference}", "open", url=incident_url)
@@ -337,7 +355,8 @@ def build_internal_card(incident: Incident) -> Message:
         )
 
     buttons = [Button("View incident", "open", url=incident_url)]
-    channel = incident.chat_channels.exclude(url="").first()
+    channels = incident.chat_channels.exclude(url="")
+    channel = channels.filter(connection=chat).first() if chat else channels.last()
     if channel:
         buttons.append(Button(f"Open #{channel.name}", "open-channel", url=channel.url))
 

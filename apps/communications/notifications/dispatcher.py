@@ -30,6 +30,7 @@ from apps.communications.notifications.approval_notifications import notify_appr
 from apps.communications.notifications.corrections import apply_update_correction, notify_pagers_of_change
 from apps.communications.notifications.direct_messages import DIRECT_MESSAGE_HANDLERS
 from apps.communications.notifications.routes import route_update, send_to_newly_due_routes
+from apps.communications.notifications.scope_announcements import SCOPE_CHANGE_KINDS, announce_scope_changes
 from apps.communications.notifications.scoped_channels import (
     CHAT_ROLE,
     find_connection,
@@ -233,8 +234,18 @@ def _on_incident_resolved(event: Event) -> int:
     return post_resolution(event.incident) if event.incident else 0
 
 
-def _on_incident_declared(event: Event) -> int:
+def _on_incident_opened(event: Event) -> int:
     return _start_incident_thread(event.incident) if event.incident and not event.incident.resolved_at else 0
+
+
+def _on_scope_changed(event: Event) -> int:
+    """Announce a change at its first event, because one change can record an event for each of many environments."""
+    change = Event.objects.filter(
+        incident=event.incident_id, transaction=event.transaction, kind__in=SCOPE_CHANGE_KINDS
+    )
+    if event.incident is None or change.filter(pk__lt=event.pk).exists():
+        return 0
+    return announce_scope_changes(event.incident)
 
 
 def _on_incident_merged(event: Event) -> int:
@@ -280,7 +291,7 @@ def _mention_channel_for_severity(event: Event) -> int:
 
 
 EVENT_HANDLERS: dict[str, Callable[[Event], int]] = {
-    DECLARED.name: _on_incident_declared,
+    DECLARED.name: _on_incident_opened,
     incidents.SEVERITY_CHANGED.name: _on_severity_changed,
     APPROVAL_REQUESTED.name: _on_approval_requested,
     REMINDER_SENT.name: _on_reminder_requested,
@@ -292,6 +303,8 @@ EVENT_HANDLERS: dict[str, Callable[[Event], int]] = {
     CLIENTS_MARKED.name: _on_route_conditions_changed,
     RESOLVED.name: _on_incident_resolved,
     incidents.MERGED.name: _on_incident_merged,
+    incidents.REOPENED.name: _on_incident_opened,  # it may have been moved while it was resolved
+    **dict.fromkeys(SCOPE_CHANGE_KINDS, _on_scope_changed),
     **DIRECT_MESSAGE_HANDLERS,
 }
 REFRESH_EVENT_KINDS = frozenset(  # these change live messages
@@ -312,7 +325,6 @@ REFRESH_EVENT_KINDS = frozenset(  # these change live messages
         incidents.COMMAND_ASSIGNED,
         incidents.RECOVERY_HALTED,
         incidents.MONITORING_STARTED,
-        incidents.REOPENED,
         incidents.FACTS_CORRECTED,
     )
 )

@@ -7,6 +7,7 @@ from django.db.models import Q
 from apps.accounts.models import Person
 from apps.communications.models import ChatAccount, ChatSubmission, Device, Notification, Route, Subscription
 from apps.communications.notifications import delivery
+from apps.communications.subscribers.subscriptions import delete_subscriptions
 from apps.core.clock import database_now
 
 
@@ -15,7 +16,7 @@ def erase_contact_data(person: Person) -> None:
     ChatAccount.objects.filter(person=person).delete()
     ChatSubmission.objects.filter(person=person).delete()
     person_filter = Q(person=person) | Q(email__iexact=person.email)
-    Subscription.objects.filter(person_filter, organisation=person.organisation_id).delete()
+    delete_subscriptions(Subscription.objects.filter(person_filter, organisation=person.organisation_id))
     for route in Route.objects.filter(organisation=person.organisation_id):
         remaining = [email for email in route.recipients if email.lower() != person.email.lower()]
         if remaining != route.recipients:

@@ -20,15 +20,18 @@ from apps.accounts.visibility import FULL_VISIBILITY
 from apps.communications import events
 from apps.communications.chat.role_mentions import resolve_mentions
 from apps.communications.models import Notification, Route, RouteTiming, Update
+from apps.communications.notifications import past_recipients
 from apps.communications.notifications.merged_incidents import list_target_incidents
 from apps.communications.notifications.scoped_channels import find_connection
-from apps.communications.outbox.formats import get_call_builder, is_email_provider
+from apps.communications.outbox.formats import get_call_builder, get_message_role, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.communications.permissions import may_post_update
+from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.playbook_messages import list_status_page_entries
 from apps.communications.updates.posting import AUDIENCE_LABELS, list_receiving_audiences
+from apps.communications.updates.resolution import get_resolution_text
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Service
@@ -58,6 +61,7 @@ def route_update(update: Update) -> int:
     for route in list_eligible_routes(locked_update.incident, locked_update.audience):
         if _should_send_now(route, locked_update):
             queued_count += _queue_for_route(route, locked_update)
+    queued_count += _resolve_for_past_routes(locked_update)
     Update.objects.filter(pk=locked_update.pk).update(routed_at=database_now())
     queued_count += _queue_for_channel(locked_update)
     queued_count += _resolve_status_page_entries(locked_update)
@@ -90,6 +94,11 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
     # `only_visible` limits a route to incidents that customers can see.
     applicable_routes = [route for route in routes if incident.externally_visible or not route.only_visible]
     return _drop_repeated(applicable_routes)
+
+
+def has_eligible_route(incident: Incident, connection: Connection) -> bool:
+    """Return whether any notification rule may send the incident's updates through the connection."""
+    return any(route.connection_id == connection.pk for route in list_eligible_routes(incident, Visibility.PUBLIC))
 
 
 def _drop_repeated(routes: list[Route]) -> list[Route]:
@@ -149,10 +158,39 @@ def build_route_message(update: Update, route_audience: str) -> MessageText:
     return MessageText(headline, "\n".join(line for line in lines if line))
 
 
+def _resolve_for_past_routes(update: Update) -> int:
+    """Queue a resolution for the rules that received an earlier update but no longer match the incident.
+
+    They get the standard text under the title that they know, because the update was written for other readers.
+    """
+    if update.phase != IncidentState.RESOLVED:
+        return 0
+    queued_count = 0
+    for past in past_recipients.list_past_recipients(update.incident, routes_only=True):
+        route = past.recipient
+        assert isinstance(route, Route)
+        is_in_audience = route.audience in list_receiving_audiences(update.audience)
+        is_pager = get_message_role(route.connection.provider) == "paging"
+        if past.status == NotifiedStatus.ENDED or is_pager or not is_in_audience:
+            continue
+        subject = f"{update.phase_label}: {past.title}"
+        message = MessageText(subject, f"{subject}\n{get_resolution_text(update.incident)}")
+        queued_count += _queue_message(route, update, message, mentions=[])
+        past_recipients.record_message(update.incident, [route], NotifiedStatus.ENDED, title=past.title)
+    return queued_count
+
+
+@transaction.atomic
 def _queue_for_route(route: Route, update: Update) -> int:
-    """Queue an update for one notification rule."""
-    subject, text = build_route_message(update, route.audience)
+    """Queue an update for one notification rule, and record the rule as a recipient."""
     mentions = resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else []
+    queued_count = _queue_message(route, update, build_route_message(update, route.audience), mentions)
+    if queued_count:
+        past_recipients.record_update(update, [route])
+    return queued_count
+
+
+def _queue_message(route: Route, update: Update, message: MessageText, mentions: Sequence[str]) -> int:
     fields: NotificationFields = {
         "route": route,
         "update": update,
@@ -165,7 +203,7 @@ def _queue_for_route(route: Route, update: Update) -> int:
         # `reason` is the deduplication key, so a copy for a merged duplicate needs its own.
         suffix = "" if incident == update.incident else f":{incident.number}"
         reason = f"update:{update.pk}:{route.pk}{suffix}"
-        queued_count += enqueue(route.connection, text, reason=reason, subject=subject, **fields)
+        queued_count += enqueue(route.connection, message.body, reason=reason, subject=message.subject, **fields)
     return queued_count
 
 

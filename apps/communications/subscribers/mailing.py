@@ -12,7 +12,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Exists, F, OuterRef, Q, QuerySet, Sum
+from django.db.models import F, Q, Sum
 from django.urls import reverse
 
 from apps.accounts.visibility import can_see
@@ -21,21 +21,24 @@ from apps.communications.models import (
     Component,
     Link,
     Notification,
-    NotifiedIncident,
     StatusPage,
     Subscription,
     Update,
 )
+from apps.communications.notifications import past_recipients
 from apps.communications.outbox.formats import is_email_provider
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.status_page import shared_links
 from apps.communications.subscribers import email_texts, subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates.posting import list_receiving_audiences
+from apps.communications.updates.resolution import get_resolution_text
 from apps.core.clock import database_now
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.models import Connection
@@ -63,9 +66,7 @@ def email_subscribers(update: Update) -> int:
     connection = subscriptions.get_email_connection(locked_update.incident.organisation)
     if connection is None:
         return 0
-    recipients = [
-        subscription for subscription in _get_recipients(locked_update) if _can_still_view(subscription, locked_update)
-    ]
+    recipients = list_followers(locked_update.incident, locked_update.audience)
 
     recipients_by_url: dict[str, list[Subscription]] = defaultdict(list)
     for subscription in recipients:
@@ -74,21 +75,41 @@ def email_subscribers(update: Update) -> int:
     for page_url, page_recipients in recipients_by_url.items():
         message = email_texts.build_update_email(locked_update, page_url)
         enqueue_batches(connection, message, page_recipients, key=str(locked_update.pk), update=locked_update)
-    if recipients:
-        _record_mailing(locked_update, recipients)
-    return len(recipients)
+    past_recipients.record_update(locked_update, recipients)
+
+    recipient_count = len(recipients) + _resolve_for_past_subscribers(connection, locked_update)
+    if recipient_count:
+        count_text = "1 subscriber" if recipient_count == 1 else f"{recipient_count} subscribers"
+        record_event(
+            events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
+        )
+    return recipient_count
 
 
-def _record_mailing(update: Update, recipients: Sequence[Subscription]) -> None:
-    """Record who was emailed, so that they also receive the incident's resolution, and write the audit event."""
-    incident = update.incident
-    receipts = [
-        NotifiedIncident(organisation_id=incident.organisation_id, subscription=subscription, incident=incident)
-        for subscription in recipients
-    ]
-    NotifiedIncident.objects.bulk_create(receipts, ignore_conflicts=True)
-    count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
-    record_event(events.SUBSCRIBERS_EMAILED, update, by=SYSTEM, incident=incident, readers=count_text)
+def _resolve_for_past_subscribers(connection: Connection, update: Update) -> int:
+    """Queue a resolution for those who were emailed earlier but no longer follow the incident. Return their number.
+
+    They get the standard text under the title that they know, because the incident may have left the status page.
+    """
+    if update.phase != IncidentState.RESOLVED:
+        return 0
+    subscribers_by_title = defaultdict(list)
+    for past in past_recipients.list_past_recipients(update.incident):
+        is_waiting = past.status != NotifiedStatus.ENDED
+        if is_waiting and isinstance(past.recipient, Subscription) and _is_in_audience(past.recipient, update):
+            subscribers_by_title[past.title].append(past.recipient)
+    for title, subscribers in subscribers_by_title.items():
+        message = MessageText(f"{update.phase_label}: {title}", get_resolution_text(update.incident))
+        enqueue_batches(connection, message, subscribers, key=str(update.pk), update=update)
+        past_recipients.record_message(
+            update.incident, subscribers, NotifiedStatus.ENDED, title=title, notified_at=update.created_at
+        )
+    return sum(len(subscribers) for subscribers in subscribers_by_title.values())
+
+
+def _is_in_audience(subscription: Subscription, update: Update) -> bool:
+    audience = subscription.link.audience if subscription.link else Visibility.PUBLIC  # an expired link still counts
+    return audience in list_receiving_audiences(update.audience) and can_still_view(subscription, update.incident)
 
 
 def enqueue_batches(
@@ -97,6 +118,7 @@ def enqueue_batches(
     recipients: Sequence[Subscription],
     key: str,
     update: Update | None = None,
+    incident: Incident | None = None,
 ) -> int:
     """Queue a message for subscribers, once per `key`. Return the number of new batches."""
     subject, text = message
@@ -107,7 +129,7 @@ def enqueue_batches(
             connection,
             text,
             reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",  # the deduplication key
-            incident=update.incident if update else None,
+            incident=update.incident if update else incident,
             update=update,
             subject=subject,
             recipients=[subscription.email for subscription in batch],
@@ -117,59 +139,48 @@ def enqueue_batches(
     return queued_count
 
 
-def _get_recipients(update: Update) -> QuerySet[Subscription]:
-    """Return the confirmed, unpaused subscriptions that receive this update, one per email address."""
-    condition = _build_subscriber_filter(update)
-    # Anyone emailed about the incident also gets its resolution, even if their selection or the page has changed since.
-    if update.phase == IncidentState.RESOLVED:
-        condition |= _build_past_recipient_filter(update)
-
-    queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
+def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> list[Subscription]:
+    """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address."""
+    condition = _build_subscriber_filter(incident, audience)
+    queryset = Subscription.objects.filter(organisation_id=incident.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
+    followers_by_email: dict[str, Subscription] = {}
     # If an address has several subscriptions, prefer one to the incident over one to the whole page.
-    return queryset.order_by("email", F("incident").desc(nulls_last=True)).distinct("email")
+    for subscription in queryset.order_by("email", F("incident").desc(nulls_last=True)):
+        if can_still_view(subscription, incident):
+            followers_by_email.setdefault(subscription.email, subscription)
+    return list(followers_by_email.values())
 
 
-def _build_subscriber_filter(update: Update) -> Q:
-    """Match the subscriptions that follow the update's incident and belong to its audience."""
-    link_audiences = list_receiving_audiences(update.audience)
-    of_incident = build_incident_filter(update.incident_id)  # also matches the incidents merged into this one
+def _build_subscriber_filter(incident: Incident, audience: str) -> Q:
+    """Match the subscriptions that follow the incident and belong to the audience."""
+    link_audiences = list_receiving_audiences(audience)
+    of_incident = build_incident_filter(incident.pk)  # also matches the incidents merged into this one
     active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
     condition = of_incident & Q(link__in=active_links)  # subscribed through a share link
-    if update.audience != Visibility.INTERNAL:
+    if audience != Visibility.INTERNAL:
         condition |= of_incident & Q(person__isnull=False)  # subscribed from a user account
-    if update.audience == Visibility.PUBLIC:
-        condition |= _build_page_subscriber_filter(update)
+    if audience == Visibility.PUBLIC:
+        condition |= _build_page_subscriber_filter(incident)
     return condition
 
 
-def _build_past_recipient_filter(update: Update) -> Q:
-    """Match the subscriptions that were already emailed about the incident and may read this update."""
-    of_incident = build_incident_filter(update.incident_id)
-    was_notified = Exists(NotifiedIncident.objects.filter(of_incident, subscription=OuterRef("pk")))
-    link_audiences = list_receiving_audiences(update.audience)
-    may_read = Q(link__revoked_at=None, link__audience__in=link_audiences)  # an expired share link still counts
-    if update.audience == Visibility.PUBLIC:
-        may_read |= Q(link=None)  # a public update needs no share link
-    return Q(was_notified) & may_read
-
-
-def _build_page_subscriber_filter(update: Update) -> Q:
+def _build_page_subscriber_filter(incident: Incident) -> Q:
     """Return a filter for status page subscribers. It matches none unless the page is open and shows the incident."""
-    components = Component.objects.filter(environment__in=scope.get_environment_ids(update.incident))
-    is_page_open = StatusPage.objects.filter(organisation_id=update.organisation_id, open=True).exists()
+    components = Component.objects.filter(environment__in=scope.get_environment_ids(incident))
+    is_page_open = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True).exists()
     if not is_page_open or not components.exists():
         return Q(pk__in=[])
     follows_component = subscriptions.build_component_filter(components)
     subscribed_on_page = Q(link=None, person=None)  # not through a share link or an account
-    follows_incident = build_incident_filter(update.incident_id)
+    follows_incident = build_incident_filter(incident.pk)
     follows_page = Q(incident=None) & follows_component
     return subscribed_on_page & (follows_incident | follows_page)
 
 
-def _can_still_view(subscription: Subscription, update: Update) -> bool:
+def can_still_view(subscription: Subscription, incident: Incident) -> bool:
     """Return False if the subscriber has an account that can no longer view the incident."""
-    return subscription.person is None or (subscription.person.active and can_see(subscription.person, update.incident))
+    return subscription.person is None or (subscription.person.active and can_see(subscription.person, incident))
 
 
 def _get_status_url(update: Update, subscription: Subscription) -> str:

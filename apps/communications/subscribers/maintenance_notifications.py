@@ -1,22 +1,36 @@
-"""Notifies subscribers and routes once each time maintenance is announced, revised or cancelled."""
+"""Notifies subscribers and routes when maintenance is announced, changes, ends or no longer applies to them."""
 
 from __future__ import annotations
 
+from datetime import timedelta
 from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import F, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models.functions import Now
 from django.urls import reverse
 
+from apps.communications import status_labels
 from apps.communications.maintenance.calendar import format_announcement
 from apps.communications.models import Maintenance, Route, RouteTiming, StatusPage, Subscription
-from apps.communications.outbox.formats import get_chat_provider, is_email_provider
-from apps.communications.outbox.outbox import enqueue
+from apps.communications.notifications.notices import Notice, send_message, send_notice
+from apps.communications.notifications.past_recipients import (
+    Recipient,
+    get_destinations,
+    list_past_recipients,
+)
+from apps.communications.recipient_models import NotifiedRecipient, NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.mailing import enqueue_batches
+from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
+
+MAX_END_AGE = timedelta(days=1)
+
+WITHDRAWN = Notice(NotifiedStatus.WITHDRAWN, status_labels.WITHDRAWN, status_labels.MAINTENANCE_WITHDRAWN_BODY)
+CANCELLED = Notice(NotifiedStatus.ENDED, status_labels.MAINTENANCE_CANCELLED, status_labels.MAINTENANCE_CANCELLED_BODY)
+ENDED = Notice(NotifiedStatus.ENDED, status_labels.MAINTENANCE_ENDED, status_labels.MAINTENANCE_ENDED_BODY)
 
 
 def get_unannounced_maintenance() -> QuerySet[Maintenance]:
@@ -26,45 +40,58 @@ def get_unannounced_maintenance() -> QuerySet[Maintenance]:
 
 def notify_of_maintenance() -> int:
     """Queue notices for each maintenance whose latest revision has not been sent. Return the number queued."""
-    return sum(process_each(get_unannounced_maintenance().values_list("pk", flat=True), _notify_of_revision))
+    return sum(process_each(get_unannounced_maintenance().values_list("pk", flat=True), _reconcile))
+
+
+def get_maintenance_to_reconcile() -> QuerySet[Maintenance]:
+    """Return the maintenance windows that someone still expects."""
+    expecting = NotifiedRecipient.objects.filter(maintenance=OuterRef("pk"), status=NotifiedStatus.AFFECTED)
+    return Maintenance.objects.filter(Exists(expecting), cancelled_at=None, ends_at__gt=Now() - MAX_END_AGE)
+
+
+def notify_past_recipients() -> int:
+    """Queue notices for changes that are not revisions, such as a removed component. Return the number queued."""
+    return sum(process_each(get_maintenance_to_reconcile().values_list("pk", flat=True), _reconcile))
 
 
 @transaction.atomic
-def _notify_of_revision(maintenance_id: UUID) -> int:
-    """Queue notifications about the latest edit of a maintenance window, once, and return how many were queued.
-
-    If the status page is not public, the edit is marked as notified and nothing is sent.
-    """
+def _reconcile(maintenance_id: UUID) -> int:
+    """Send any unsent revision, then notify the past recipients that it leaves out. Return the number queued."""
     windows = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
-    maintenance = windows.exclude(notified_revision=F("revision")).filter(pk=maintenance_id).first()
-    if maintenance is None:  # already notified, or locked by another transaction
+    maintenance = windows.filter(pk=maintenance_id).first()
+    if maintenance is None:  # locked by another transaction
         return 0
-    Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
-    if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
-        return 0
+    final_notice = _get_final_notice(maintenance)
+    recipients: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)]
 
-    message = _build_message(maintenance)
-    subject, text = message
-    revision_key = f"{maintenance.pk}:{maintenance.revision}"
     queued_count = 0
-    if connection := subscriptions.get_email_connection(maintenance.organisation):
-        subscribers = list(_get_recipients(maintenance))
-        queued_count += enqueue_batches(connection, message, subscribers, revision_key)
-    for route in _list_routes(maintenance):
-        queued_count += enqueue(
-            route.connection,
-            f"{subject}\n{text}",
-            reason=f"maintenance:{revision_key}:{route.pk}",  # the deduplication key
-            subject=subject,
-            route=route,
-            recipients=route.recipients,
-        )
-    return queued_count
+    if maintenance.notified_revision != maintenance.revision:
+        Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
+        if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
+            recipients = []  # the revision is not public, so the earlier announcement can only be withdrawn
+        status = NotifiedStatus.ENDED if final_notice else NotifiedStatus.AFFECTED
+        message = _build_message(maintenance, has_ended=final_notice is ENDED)
+        queued_count = send_message(maintenance, message, recipients, status, title=maintenance.title)
+
+    expecting = [past for past in list_past_recipients(maintenance) if past.status == NotifiedStatus.AFFECTED]
+    if final_notice:
+        return queued_count + send_notice(maintenance, final_notice, expecting)
+    destinations = get_destinations(recipients)
+    unaffected = [past for past in expecting if past.destination not in destinations]
+    return queued_count + send_notice(maintenance, WITHDRAWN, unaffected)
 
 
-def _build_message(maintenance: Maintenance) -> MessageText:
+def _get_final_notice(maintenance: Maintenance) -> Notice | None:
+    if maintenance.cancelled_at:
+        return CANCELLED
+    return ENDED if maintenance.ends_at <= database_now() else None
+
+
+def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
     page_url = settings.BASE_URL + reverse("communications:public", args=[maintenance.organisation.slug])
     title, body = format_announcement(maintenance)
+    if has_ended:
+        title = f"{ENDED.label}: {maintenance.title}"
     return MessageText(title, f"{body}\n\n{page_url}#maintenance-{maintenance.pk}")
 
 
@@ -77,18 +104,10 @@ def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
 
 
 def _list_routes(maintenance: Maintenance) -> list[Route]:
-    """Return the chat and email routes (configured recipient groups) that announce this maintenance.
-
-    Other providers are excluded, because maintenance must not page anyone or open an external incident. So are routes
-    limited to one client, which only receive the incidents that affect that client.
-    """
+    """Return the notification rules that match the maintenance. A client's rules receive only incidents."""
     services = maintenance.components.values("component__environment__service")
     candidates = Route.objects.filter(
         organisation_id=maintenance.organisation_id, retired_at=None, timing=RouteTiming.AT_ONCE
     )
     candidates = candidates.filter(Q(service=None) | Q(service__in=services), client=None).select_related("connection")
-    return [
-        route
-        for route in candidates
-        if get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
-    ]
+    return list(candidates)

@@ -20,7 +20,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import RateLimitError
 from apps.communications import events
-from apps.communications.models import Component, Link, StatusPage, SubscribedComponent, Subscription
+from apps.communications.models import Component, Link, Notification, StatusPage, SubscribedComponent, Subscription
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.subscribers import email_texts
 from apps.communications.subscribers.email_texts import get_subscription_url, parse_subscription_token
@@ -127,9 +127,34 @@ def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) ->
     return locked
 
 
+@transaction.atomic
 def unsubscribe(token: str) -> None:
     """Delete the token's subscription. Idempotent. Raises NotFoundError for an invalid token."""
-    Subscription.objects.filter(pk=parse_subscription_token(token)).delete()
+    delete_subscriptions(Subscription.objects.filter(pk=parse_subscription_token(token)))
+
+
+def delete_subscriptions(subscriptions: QuerySet[Subscription]) -> int:
+    """Delete the subscriptions and their queued emails, in the caller's transaction. Return the rows deleted."""
+    for subscription in subscriptions:
+        _remove_from_queued_batches(subscription)
+    deleted_count, _ = subscriptions.delete()
+    return deleted_count
+
+
+def _remove_from_queued_batches(subscription: Subscription) -> None:
+    url = get_subscription_url(subscription)
+    batches = Notification.objects.filter(
+        organisation_id=subscription.organisation_id, state__in=["waiting", "sending"], unsubscribe_urls__contains=[url]
+    )
+    for batch in batches.select_for_update().order_by("pk"):
+        index = batch.unsubscribe_urls.index(url)
+        del batch.unsubscribe_urls[index]
+        del batch.recipients[index]
+        batch.subscribers -= 1
+        if batch.recipients:
+            batch.save(update_fields=["recipients", "unsubscribe_urls", "subscribers"])
+        else:
+            batch.delete()
 
 
 @transaction.atomic
@@ -137,7 +162,7 @@ def erase(subscription: Subscription, *, by: Principal) -> None:
     """Delete all subscriptions of this email address. The audit event omits the address. Raises ForbiddenError."""
     may(by, ADMINISTER).raise_if_denied()
     same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, email=subscription.email)
-    deleted_count, _ = same_email.delete()
+    deleted_count = delete_subscriptions(same_email)
     if deleted_count:
         record_event(events.SUBSCRIBER_ERASED, subscription, by=by)
 

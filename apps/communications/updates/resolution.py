@@ -72,17 +72,11 @@ def post_resolution(incident: Incident) -> int:
     updates posted or submitted for approval: 1 or 0.
     """
     incident = lock_incident(incident.pk, incident.organisation_id)
-    external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
-    audiences = set(external_updates.values_list("audience", flat=True))
-    if playbook_messages.list_status_page_entries(incident):  # a playbook announced it on an external status page
-        audiences.add(Visibility.PUBLIC)
-    if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
-        return 0
-    audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
-    if _is_resolution_posted(incident, external_updates.filter(audience=audience)):
+    audience = find_audience_awaiting_resolution(incident)
+    if audience is None:
         return 0
 
-    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(incident)}
+    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": get_resolution_text(incident)}
     actor = _get_resolver(incident)
     required_approval = approval.get_required_approval(incident, audience)
     _create_follow_up_checklist(incident)
@@ -97,6 +91,20 @@ def post_resolution(incident: Incident) -> int:
     return 1
 
 
+def find_audience_awaiting_resolution(incident: Incident) -> Visibility | None:
+    """Return the widest external audience of a resolved incident, or None if no resolution update is due."""
+    external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
+    audiences = set(external_updates.values_list("audience", flat=True))
+    if playbook_messages.list_status_page_entries(incident):  # a playbook announced it on an external status page
+        audiences.add(Visibility.PUBLIC)
+    if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
+        return None
+    audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
+    if _is_resolution_posted(incident, external_updates.filter(audience=audience)):
+        return None
+    return audience
+
+
 def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool:
     """Return True if the latest of `updates` is the incident's resolution.
 
@@ -108,7 +116,7 @@ def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool
     return latest_update is not None and latest_update.phase == RESOLVED_PHASE
 
 
-def _get_resolution_text(incident: Incident) -> str:
+def get_resolution_text(incident: Incident) -> str:
     """Return the resolution text, which warns of remaining failures if a measurement or an alert shows them."""
     is_failing = get_overall_health(incident).state == "broken" or get_firing_alerts(incident).exists()
     return ENDED_WHILE_FAILING if is_failing else PHASES[RESOLVED_PHASE]

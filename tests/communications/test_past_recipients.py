@@ -1,0 +1,353 @@
+"""Whoever was notified of an incident or maintenance learns when it ends or no longer applies to them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from importlib import import_module
+from types import SimpleNamespace
+
+import pytest
+from django.db import connection
+from django.utils import timezone
+
+from apps.approvals.models import Rule
+from apps.communications.chat import incident_channels, live_messages
+from apps.communications.maintenance import lifecycle as maintenance_lifecycle
+from apps.communications.maintenance.publishing import Announcement
+from apps.communications.models import Maintenance, Notification, NotifiedIncident, StatusPage
+from apps.communications.notifications import dispatcher, incident_notices, scope_announcements, stopped_runs
+from apps.communications.notifications.personal_messages import RecipientChannels
+from apps.communications.notifications.routes import create_route, retire_route
+from apps.communications.recipient_models import NotifiedRecipient
+from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, WITHDRAWN
+from apps.communications.status_page import public_page, shared_links
+from apps.communications.subscribers import maintenance_notifications, subscriptions
+from apps.communications.subscribers.email_texts import get_subscription_token
+from apps.communications.updates.lifecycle import post_update
+from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
+from apps.incidents.affected import mark_affected
+from apps.incidents.models import Client
+from tests.communications.support.paging_routes import pager
+from tests.communications.support.subscribing import (
+    ADA,
+    amy,
+    api_environment,
+    create_subscriptions,
+    deliver,
+    list_emails,
+    mail,
+    organisation,
+)
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.providers.factories import ConnectionFactory
+from tests.providers.support.statuspage import get_page
+
+__all__ = ["amy", "api_environment", "mail", "organisation", "pager"]
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+SUPPORT = "support@agency.example"
+HOUR = timedelta(hours=1)
+
+
+def run_tasks():
+    for _ in range(2):  # the second pass exposes duplicates
+        deliver()
+        maintenance_notifications.notify_of_maintenance()
+        maintenance_notifications.notify_past_recipients()
+        incident_notices.notify_past_recipients()
+        scope_announcements.announce_missed_changes()
+    deliver()
+
+
+@pytest.fixture
+def inbox(provider_simulators):
+    """Run the periodic tasks and return an address's subject prefixes, without subscription confirmations."""
+
+    def list_labels(address=ADA):
+        run_tasks()
+        subjects = [email["subject"] for email in list_emails(provider_simulators, address)]
+        return [subject.partition(":")[0] for subject in subjects if ":" in subject]
+
+    return list_labels
+
+
+@pytest.fixture
+def ada(organisation, environment):
+    subscription = subscriptions.request_subscription(organisation, ADA)
+    return subscriptions.confirm(subscription, [environment.status_component.pk])
+
+
+@pytest.fixture
+def add_rule(organisation, amy, mail):
+    def add(name="Support", audience="public", connection=mail, **fields):
+        fields.setdefault("recipients", [SUPPORT] if connection == mail else [])
+        return create_route(organisation, by=amy, name=name, audience=audience, connection=connection, **fields)
+
+    return add
+
+
+@pytest.fixture
+def rule(add_rule, environment):
+    return add_rule(service=environment.service)
+
+
+@pytest.fixture
+def maintenance(organisation, environment, ada, rule, ian):
+    start = timezone.now() - HOUR
+    announcement = Announcement("Upgrade", "", start, start + 2 * HOUR, (environment.status_component.pk,))
+    maintenance = maintenance_lifecycle.announce(organisation, announcement, by=ian)
+    run_tasks()
+    return maintenance
+
+
+@pytest.fixture
+def billing_chat(organisation, provider_simulators):
+    return ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider="slack", name="Other")
+
+
+@pytest.fixture
+def billing(organisation, billing_chat):
+    return create_production_environment(organisation, slug="billing", connections={"chat": billing_chat})
+
+
+def revise(maintenance, by, **changes):
+    announcement = maintenance_lifecycle.get_current_announcement(maintenance)
+    maintenance_lifecycle.revise(maintenance, replace(announcement, **changes), by=by)
+    run_tasks()
+
+
+def publish(incident, by, audience="public"):
+    post_update(incident, by=by, audience=audience, text="Payments fail.")
+    run_tasks()
+
+
+def list_replies(chat):
+    replies = Notification.objects.filter(connection=chat, live_message=None, update=None, state="delivered")
+    return list(replies.order_by("created_at").values_list("text", flat=True))
+
+
+def get_root(chat):
+    return Notification.objects.get(connection=chat, live_message__isnull=False)
+
+
+def test_maintenance_is_withdrawn_once_from_a_dropped_component(maintenance, api_environment, ian, inbox):
+    revise(maintenance, ian, component_ids=(api_environment.status_component.pk,))
+    maintenance_lifecycle.cancel(maintenance, by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Scheduled maintenance", WITHDRAWN]
+
+
+@pytest.mark.parametrize("is_early", [True, False])
+def test_end_of_maintenance_is_announced_once(maintenance, ian, inbox, is_early):
+    if is_early:
+        revise(maintenance, ian, ends_at=timezone.now())
+    else:
+        Maintenance.objects.update(ends_at=timezone.now())
+    assert inbox() == inbox(SUPPORT) == ["Scheduled maintenance", "Maintenance ended"]
+
+
+def test_closing_the_page_withdraws_nothing_but_cancellation_is_sent(maintenance, incident, ian, inbox):
+    publish(incident, ian)
+    StatusPage.objects.update(open=False)
+    run_tasks()
+    maintenance_lifecycle.cancel(maintenance, by=ian)
+    assert inbox() == ["Scheduled maintenance", "Investigating", "Maintenance cancelled"]
+
+
+def test_removing_a_component_notifies_its_subscribers(maintenance, incident, api_environment, ian, amy, mail, inbox):
+    publish(incident, ian)
+    public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
+    assert inbox()[2:] == [WITHDRAWN, WITHDRAWN]
+
+
+def test_recipients_follow_moves_resolutions_and_reopening(ada, rule, incident, environment, billing, ian, inbox):
+    publish(incident, ian)
+    for target in (billing, environment):
+        scope_changes.move(incident, target, by=ian)
+        run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.reopen(incident, by=ian, reason="It is back.")
+    run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN, REINSTATED, "Resolved", "Reopened", "Resolved"]
+
+
+@pytest.mark.parametrize("loss", ["client", "visibility", "environment"])
+def test_rule_that_stops_matching_learns_nothing_new(add_rule, environment, billing, ian, inbox, loss):
+    incident = IncidentFactory(environment=environment, externally_visible=True)
+    client = Client.objects.create(organisation=ian.organisation, name="Acme")
+    mark_affected(incident, by=ian, clients=[client])
+    scope.add_environments(incident, [billing], by=ian)
+    rule = add_rule(client=client, only_visible=True, service=billing.service)
+    publish(incident, ian)
+    if loss == "client":
+        mark_affected(incident, by=ian, clients=[])
+    elif loss == "visibility":
+        corrections.correct(incident, by=ian, externally_visible=False)
+    else:
+        scope_changes.remove_environment(incident, billing, by=ian)
+    corrections.correct(incident, by=ian, title="canary")
+    run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    post_update(incident, by=ian, audience="public", text="canary")
+    assert inbox(SUPPORT) == ["Investigating", WITHDRAWN, "Resolved"]
+    assert not rule.notifications.filter(text__contains="canary").exists()
+
+
+def test_subscriber_does_not_learn_a_title_given_after_the_move(ada, incident, billing, ian, provider_simulators):
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    corrections.correct(incident, by=ian, title="canary")
+    lifecycle.resolve(incident, by=ian)
+    run_tasks()
+    assert [email["subject"] for email in list_emails(provider_simulators)[2:]] == [f"Resolved: {incident.title}"]
+
+
+def test_destination_with_a_rule_for_each_service_stays_affected(rule, add_rule, incident, billing, ian, inbox):
+    add_rule("Billing", service=billing.service)
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    assert inbox(SUPPORT) == ["Investigating", "Resolved"]
+
+
+@pytest.mark.parametrize("update_count", [1, 2])
+def test_recipients_of_a_duplicate_are_notified_once(ada, rule, incident, billing, ian, inbox, update_count):
+    duplicate = IncidentFactory(environment=incident.environment, title="Cannot pay")
+    for source in [duplicate, incident][:update_count]:
+        publish(source, ian)
+    merging.merge(duplicate, incident, by=ian)
+    assert inbox()[update_count:] == []
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    assert inbox()[update_count:] == inbox(SUPPORT)[update_count:] == [WITHDRAWN, "Resolved"]
+
+
+def test_internal_rule_gets_the_resolution_but_a_pager_does_not(add_rule, pager, incident, ian, inbox):
+    add_rule(audience="internal")
+    publish(incident, ian, "internal")
+    lifecycle.resolve(incident, by=ian)
+    assert inbox(SUPPORT) == ["Investigating", "Resolved"]
+    assert Notification.objects.filter(route__connection=pager).count() == 1
+
+
+def test_external_status_entry_is_resolved_after_a_move(add_rule, incident, billing, ian, provider_simulators):
+    status = ConnectionFactory(organisation=ian.organisation, simulators=provider_simulators, provider="statuspage")
+    rule = add_rule(connection=status, service=incident.service)
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    entry_id = rule.notifications.get().external_reference
+    lifecycle.resolve(incident, by=ian)
+    run_tasks()
+    assert get_page(provider_simulators)["incidents"][entry_id]["status"] == "resolved"
+
+
+def test_paused_revoked_and_deleted_recipients_get_nothing(ada, rule, incident, billing, ian, amy, inbox):
+    link = shared_links.create_link(incident, by=ian, audience="public")
+    (bo,) = create_subscriptions(ian.organisation, "bo@agency.example", incident=incident, link=link)
+    publish(incident, ian)
+    subscriptions.pause(ada.organisation_id, [ADA], "Bounced")
+    shared_links.revoke(link, by=ian)
+    retire_route(rule, by=amy)
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    lifecycle.resolve(incident, by=ian)
+    assert inbox() == inbox(SUPPORT) == inbox(bo.email) == ["Investigating"]
+
+
+@pytest.mark.parametrize("others", [[], ["bo@agency.example"]])
+def test_unsubscribing_cancels_queued_and_later_emails(maintenance, ada, ian, inbox, others):
+    create_subscriptions(ian.organisation, *others)
+    maintenance_lifecycle.cancel(maintenance, by=ian)
+    maintenance_notifications.notify_of_maintenance()
+    subscriptions.unsubscribe(get_subscription_token(ada))
+    assert inbox() == ["Scheduled maintenance"]
+    assert all(inbox(address) == ["Maintenance cancelled"] for address in others)
+
+
+def test_notice_does_not_bypass_approval(ada, rule, incident, billing, ian, inbox):
+    publish(incident, ian)
+    Rule.objects.create(
+        organisation=ian.organisation,
+        name="Review",
+        kinds=["message.external"],
+        required_approvers={"all_of": ["founder"]},
+    )
+    scope_changes.move(incident, billing, by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Investigating"]
+
+
+def test_notice_waits_for_an_undelivered_update(ada, rule, incident, billing, ian, inbox):
+    post_update(incident, by=ian, audience="public", text="Payments fail.")
+    dispatcher.sweep()
+    scope_changes.move(incident, billing, by=ian)
+    assert incident_notices.notify_past_recipients() == 0
+    assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN]
+
+
+def test_move_is_announced_once_in_both_chats(add_rule, incident, chat, billing, billing_chat, ian):
+    add_rule(audience="internal", connection=chat, service=incident.service)
+    publish(incident, ian, "internal")
+    moved = scope_changes.move(incident, billing, by=ian)
+    assert get_root(billing_chat)
+    corrections.correct(incident, by=ian, title="canary")
+    run_tasks()
+    (arrival,) = list_replies(billing_chat)
+    (departure,) = list_replies(chat)
+    old_card = live_messages.build_card(get_root(chat), "incident").message
+    assert str(billing) in arrival
+    assert INCIDENT_NOT_FOLLOWED in departure
+    assert [name for name in ("billing", "canary") if name in f"{departure} {old_card}".lower()] == []
+    assert incident_channels.get_chat_link(moved).url == get_root(billing_chat).external_url
+
+    scope_changes.move(incident, incident.environment, by=ian)
+    run_tasks()
+    assert len(list_replies(chat)) == len(list_replies(billing_chat)) == 2
+    assert live_messages.build_card(get_root(chat), "incident").message.text == "canary"
+
+
+def test_added_environment_is_announced_after_a_lost_signal(incident, chat, billing, billing_chat, ian):
+    with dispatcher.muted():
+        scope.add_environments(incident, [billing], by=ian)
+    run_tasks()
+    assert (len(list_replies(chat)), len(list_replies(billing_chat))) == (0, 1)
+    scope_changes.move(incident, billing, by=ian)  # both stay affected
+    run_tasks()
+    assert (len(list_replies(chat)), len(list_replies(billing_chat))) == (1, 2)
+
+
+def test_resolved_incident_reaches_the_new_chat_only_when_reopened(incident, billing, billing_chat, ian):
+    lifecycle.resolve(incident, by=ian)
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    assert not Notification.objects.filter(connection=billing_chat).exists()
+    lifecycle.reopen(incident, by=ian, reason="It is back.")
+    assert get_root(billing_chat)
+
+
+def test_stopped_run_reaches_each_chat_and_address_once(add_rule, incident, chat, billing_chat, mail, ian):
+    for name, target in (("A", chat), ("B", billing_chat), ("C", billing_chat), ("D", mail)):
+        add_rule(name, "internal", target)
+    overlapping = add_rule("E", "internal", recipients=[SUPPORT, ADA])
+    message = SimpleNamespace(subject="Stopped", text="The run stopped.")
+    channels = RecipientChannels([], incident, ian.organisation_id)
+    assert stopped_runs._queue_for_routes(incident, message, "stopped:1", [chat], channels) == ["B", "D", "E"]
+    assert overlapping.notifications.get().recipients == [ADA]
+
+
+def test_migration_backfills_the_previous_versions_recipients(maintenance, incident, ada, ian):
+    Notification.objects.filter(route__isnull=False).update(reason=f"maintenance:{maintenance.pk}:1")
+    Notification.objects.filter(reason__startswith="subscribers:").update(reason=f"subscribers:{maintenance.pk}:1")
+    publish(incident, ian)
+    NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
+    records = NotifiedRecipient.objects.values_list("incident", "maintenance", "subscription", "route", "status")
+    expected = set(records.all())
+    NotifiedRecipient.objects.all().delete()
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.communications.migrations.0015_notified_recipients").BACKFILL_SQL)
+    assert len(expected) == 4
+    assert set(records.all()) == expected
