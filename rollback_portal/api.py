@@ -63,6 +63,7 @@ from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
 from apps.postmortems.api import router as postmortems
+from apps.postmortems.similar_incidents.api import router as similar_incidents
 from apps.providers.api.connections import router as providers
 from apps.providers.api.runners import router as runners
 from apps.providers.api.webhooks import router as webhooks
@@ -220,6 +221,7 @@ for router in (
     metrics,
     segregation_of_duties,
     postmortems,
+    similar_incidents,
     drills,
     readiness,
     deploy_gate,

@@ -13,9 +13,8 @@ from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
-from apps.accounts.search.query import QUERY_TOO_LONG_MESSAGE
+from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
 from apps.approvals.requests import acknowledgements, lifecycle
-from apps.core.pickers.picker import MAX_QUERY_LENGTH
 from apps.demo.access import has_controls
 from rollback_portal.distribution import VERSION
 from rollback_portal.menu import NavLink, build_menu, build_section_tabs

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from django.db.models import Case, CharField, Func, QuerySet, Value, When
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import BooleanField, Case, CharField, Func, QuerySet, Value, When
 from django.db.models.functions import Collate, Left
 from django.urls import reverse
 
@@ -25,6 +26,14 @@ LAST_CHARACTER = "\U0010ffff"
 TEXT_COLUMNS = ("version", "summary", "author", "reference")
 FORMER_SLUGS = Func("former_slugs", Value(" "), function="array_to_string", output_field=CharField())
 RESULT_FIELDS = ("version", "commit", "summary", "deployed_at", "service__slug", "service__name", "environment__name")
+
+
+class EqualsAny(Func):
+    """SQL condition that a value is in an array."""
+
+    template = "(%(expressions)s))"
+    arg_joiner = " = ANY("
+    output_field = BooleanField()
 
 
 def search_services(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
@@ -58,9 +67,11 @@ def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[S
     # To bound the cost, search only the recent releases and those whose version or commit matches by prefix.
     recent_ids, *prefix_match_ids = _iter_candidate_ids(visible, versions, commits)
     candidate_ids = recent_ids.union(*prefix_match_ids, all=True)
+    # With IN, the planner may match the text of every release before it joins the candidates.
+    is_candidate = EqualsAny("pk", ArraySubquery(candidate_ids))
     exact_versions_first = Case(When(version__in=versions, then=0), default=1)
     releases = (
-        Deployment.objects.filter(query.matches_columns(*columns), pk__in=candidate_ids)
+        Deployment.objects.filter(is_candidate, query.matches_columns(*columns))
         .select_related("service", "environment")
         .only(*RESULT_FIELDS)
         .order_by(exact_versions_first, "-deployed_at")

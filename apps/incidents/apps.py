@@ -21,12 +21,12 @@ class IncidentsConfig(AppConfig):
             permissions,
             pickers,
             release_evidence,
-            search,
         )
+        from apps.incidents.search.results import search_incidents
 
         self._register_stream_topics()
         self._register_deactivation_handlers()
-        register_search_source(ResultKind.INCIDENT, search.search_incidents, has_suggestions=True)
+        register_search_source(ResultKind.INCIDENT, search_incidents, has_suggestions=True)
 
         register_archive_blocker(archive_blockers.list_open_incidents)
         register_incident_source(release_evidence.INCIDENT_SOURCE)

@@ -3,10 +3,12 @@
 from django.urls import path
 
 from apps.postmortems import views
+from apps.postmortems.similar_incidents.views import similar_incidents_card
 
 app_name = "postmortems"
 urlpatterns = [
     path("postmortems/", views.postmortem_list, name="list"),
+    path("incidents/<uuid:pk>/similar/", similar_incidents_card, name="similar_incidents"),
     path("incidents/<uuid:pk>/postmortem/", views.postmortem_detail, name="postmortem"),
     path("incidents/<uuid:pk>/postmortem/new/", views.create_postmortem, name="create"),
     path("incidents/<uuid:pk>/postmortem/edit/", views.edit_postmortem, name="edit"),

@@ -7,10 +7,12 @@ from django.db.models import Case, Q, When
 from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.search.query import SearchQuery
+from apps.accounts.search.candidates import IndexLookup, build_candidate_filter
+from apps.accounts.search.query import Reference, SearchQuery
 from apps.accounts.search.registry import SearchResult
 from apps.accounts.visibility import Visibility, filter_by_visibility, get_internal_visibility, get_visibility
 from apps.incidents.labels import get_label, restrict_title_match
+from apps.incidents.models import Incident
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 
@@ -19,7 +21,7 @@ RESULT_FIELDS = (
     *("incident__number", "incident__title", "incident__service", "incident__environment"),
     *("group__number", "group__state", "group__joint_approval__title"),
 )
-NUMBER_FIELDS = {"rb": "number", "cr": "group__number", "inc": "incident__number"}  # by reference prefix
+NUMBER_FIELDS = {"rb": "number", "cr": "group__number"}  # by reference prefix
 
 
 def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
@@ -32,7 +34,7 @@ def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[
     prefix, number = query.reference or ("", 0)
     rollbacks = filter_by_visibility(Rollback.objects.visible_to(viewer), get_internal_visibility(viewer))
     visibility = get_visibility(viewer)
-    rollbacks = rollbacks.filter(_build_condition(query, visibility)).first_per_group()
+    rollbacks = rollbacks.filter(_build_condition(viewer, query)).first_per_group()
     if query.reference:
         exact_number_first = Case(When(number=number, then=0), default=1)
         rollbacks = rollbacks.order_by(exact_number_first, "-proposed_at")
@@ -60,18 +62,45 @@ def _build_result(match: RollbackGroup | Rollback, rollback: Rollback, visibilit
     )
 
 
-def _build_condition(query: SearchQuery, visibility: Visibility) -> Q:
+def _build_condition(viewer: Principal, query: SearchQuery) -> Q:
     """Match a reference such as "RB-7" exactly, or else titles, versions and bare numbers."""
     prefix, number = query.reference or ("", 0)  # "RB-7" gives ("rb", 7), and "7" gives ("", 7)
     if prefix:
-        return Q(**{NUMBER_FIELDS[prefix]: number})
+        return _match_reference(viewer, Reference(prefix, number))
 
+    qualified = query.split_reference()
+    if qualified and qualified.reference.prefix:  # such as "RB-7 checkout"
+        return _match_reference(viewer, qualified.reference) & _match_text(viewer, qualified.remainder)
+
+    is_candidate = build_candidate_filter(IndexLookup.ROLLBACKS, viewer.organisation_id, query.terms)
+    # The planner expects almost no row to match LIKE ALL, and would read them all. With CASE it reads the newest first.
+    has_terms = Case(When(_match_text(viewer, query), then=True), default=False)
+    condition = is_candidate & Q(has_terms)
+    if number:
+        groups = RollbackGroup.objects.filter(organisation_id=viewer.organisation_id, number=number)
+        group_ids = list(groups.values_list("pk", flat=True))  # a join inside the OR would prevent an index scan
+        condition |= Q(number=number) | Q(group__in=group_ids)
+    return condition
+
+
+def _match_reference(viewer: Principal, reference: Reference) -> Q:
+    """Match a run, the members of a group, or the runs of an incident and its duplicates."""
+    if reference.prefix in NUMBER_FIELDS:
+        return Q(**{NUMBER_FIELDS[reference.prefix]: reference.number})
+    incidents = Incident.objects.filter(organisation_id=viewer.organisation_id, number=reference.number).order_by()
+    visible_survivors = incidents.visible_to(viewer)
+    duplicates = Incident.objects.filter(merged_into__in=visible_survivors.values("pk")).order_by()
+    incident_ids = incidents.union(duplicates).values_list("pk", flat=True)
+    return Q(incident__in=list(incident_ids))
+
+
+def _match_text(viewer: Principal, query: SearchQuery) -> Q:
+    """Match titles and versions. The SQL function `find_rollback_candidates` must cover the same columns."""
+    visibility = get_visibility(viewer)
     # Versions cost two more joins, so search them only if the query may contain one.
     versions = ("target__version", "previous__version") if query.has_version else ()
     run_columns = ("approval_request__title", "group__joint_approval__title", *versions)
     condition = restrict_title_match(Q(query.matches_columns(*run_columns, "incident__title")), visibility)
     if not visibility.unrestricted:  # a run whose incident's title is hidden can still match by its own columns
         condition |= Q(query.matches_columns(*run_columns))
-    if number:
-        condition |= Q(number=number) | Q(group__number=number)
     return condition

@@ -125,6 +125,17 @@ AS $function$
     'occurred_at', (extract(epoch from e.occurred_at) * 1000000)::bigint)
 $function$;
 
+CREATE OR REPLACE FUNCTION public.backfill_search_documents()
+ RETURNS void
+ LANGUAGE sql
+AS $function$
+  INSERT INTO incidents_searchdocument (id, organisation_id, incident_id, survivor_id, source_id, kind, text)
+    SELECT gen_random_uuid(), source.* FROM list_search_sources() source ON CONFLICT DO NOTHING;
+  -- Catch up with the merges that committed during the insert.
+  UPDATE incidents_searchdocument document SET survivor_id = incident.merged_into_id FROM incidents_incident incident
+    WHERE incident.id = document.incident_id AND incident.merged_into_id <> document.survivor_id;
+$function$;
+
 CREATE OR REPLACE FUNCTION public.bind_connection_credentials()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -133,6 +144,12 @@ BEGIN
   NEW.credentials_destination := connection_destination(NEW);
   RETURN NEW;
 END $function$;
+
+CREATE OR REPLACE FUNCTION public.build_search_vector(content text)
+ RETURNS tsvector
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+RETURN strip(to_tsvector('english'::regconfig, regexp_replace(fold_search_text(content), '[^[:alnum:]]+'::text, ' '::text, 'g'::text)));
 
 CREATE OR REPLACE FUNCTION public.chain_audit_event()
  RETURNS trigger
@@ -768,6 +785,25 @@ BEGIN
   RETURN NULL;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.count_search_terms(terms text[], texts text[], vectors tsvector[])
+ RETURNS integer
+ LANGUAGE plpgsql
+ STABLE
+ SET client_min_messages TO 'warning'
+AS $function$
+DECLARE
+  content text := array_to_string(texts, ' ');
+  term text;
+  total integer := 0;
+BEGIN
+  FOREACH term IN ARRAY terms LOOP
+    IF strpos(content, term) > 0 OR plainto_tsquery('english', term) @@ ANY (vectors) THEN
+      total := total + 1;
+    END IF;
+  END LOOP;
+  RETURN total;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.demand_as_known(known boolean)
  RETURNS boolean
  LANGUAGE sql
@@ -873,6 +909,79 @@ BEGIN
   END IF;
   RETURN NEW;
 END $function$;
+
+CREATE OR REPLACE FUNCTION public.find_incident_candidates(organisation uuid, term text, max_hits integer, titles_only boolean)
+ RETURNS SETOF uuid
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER
+ SET search_path TO 'public', 'pg_temp'
+ SET client_min_messages TO 'warning'
+ SET enable_seqscan TO 'off'
+ SET plan_cache_mode TO 'force_custom_plan'
+AS $function$
+DECLARE
+  pattern text := '%' || term || '%';
+  stem tsquery := plainto_tsquery('english', term);
+  service_ids uuid[];
+BEGIN
+  IF NOT is_tenant_accessible(organisation) THEN RETURN; END IF;
+  service_ids := ARRAY(SELECT id FROM deployments_service
+    WHERE organisation_id = organisation AND normalise_search_text(name) LIKE pattern);
+  -- IS TRUE keeps the planner from reading all of the organisation's rows through its B-tree index.
+  RETURN QUERY
+    SELECT id FROM incidents_incident WHERE service_id = ANY (service_ids)
+    UNION ALL
+    SELECT incident_id FROM incidents_affectedenvironment
+      WHERE environment_id = ANY (ARRAY(SELECT id FROM deployments_environment WHERE service_id = ANY (service_ids)))
+    UNION ALL
+    SELECT survivor_id FROM incidents_searchdocument
+      WHERE (organisation_id = organisation) IS TRUE AND (kind = 'title' OR NOT titles_only)
+        AND (normalised_text LIKE pattern OR vector @@ stem)
+    LIMIT max_hits;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.find_rollback_candidates(organisation uuid, term text, max_hits integer)
+ RETURNS SETOF uuid
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER
+ SET search_path TO 'public', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_hashjoin TO 'off'
+ SET enable_mergejoin TO 'off'
+AS $function$
+DECLARE
+  pattern text := '%' || term || '%';
+BEGIN
+  IF NOT is_tenant_accessible(organisation) THEN RETURN; END IF;
+  -- The disabled join methods would read every rollback. Nested loops stop at the limit.
+  RETURN QUERY
+    WITH requests AS MATERIALIZED (
+      SELECT id FROM approvals_question
+      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(title) LIKE pattern
+    ), incidents AS MATERIALIZED (
+      SELECT incident_id AS id FROM incidents_searchdocument
+      WHERE (organisation_id = organisation) IS TRUE AND kind = 'title' AND normalised_text LIKE pattern
+    ), releases AS MATERIALIZED (
+      SELECT id FROM deployments_deployment
+      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(version) LIKE pattern
+    )
+    SELECT run.id FROM incidents JOIN rollbacks_rollback run ON run.incident_id = incidents.id
+    UNION ALL
+    SELECT run.id FROM requests JOIN rollbacks_rollback run ON run.question_id = requests.id
+    UNION ALL
+    SELECT run.id FROM requests JOIN rollbacks_rollbackgroup run_group ON run_group.joint_approval_id = requests.id
+      JOIN rollbacks_rollback run ON run.group_id = run_group.id
+    UNION ALL
+    SELECT id FROM rollbacks_rollback
+      WHERE target_id = ANY (ARRAY(SELECT id FROM releases)) OR previous_id = ANY (ARRAY(SELECT id FROM releases))
+    LIMIT max_hits;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.fold_search_text(content text)
+ RETURNS text
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+RETURN CASE WHEN (octet_length(content) = length(content)) THEN (lower((content COLLATE "C")) COLLATE "default") ELSE replace(translate(lower(regexp_replace(NORMALIZE(content, NFKD), '[\u0300-\u036f]'::text, ''::text, 'g'::text)), 'øłđħ'::text, 'oldh'::text), 'ß'::text, 'ss'::text) END;
 
 CREATE OR REPLACE FUNCTION public.gate_intent()
  RETURNS trigger
@@ -1012,6 +1121,15 @@ BEGIN
   RETURN current_user::regrole::oid = (SELECT relowner FROM pg_class WHERE oid = 'timeline_event'::regclass);
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.is_tenant_accessible(organisation uuid)
+ RETURNS boolean
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- The row-level security policy, for the functions that bypass it.
+  SELECT coalesce(organisation = nullif(current_setting('app.organisation', true), '')::uuid, true)
+$function$;
+
 CREATE OR REPLACE FUNCTION public.is_toggle_cleanup(run rollbacks_rollback, kind text, place integer)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -1038,6 +1156,36 @@ AS $function$
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
           SELECT 1 FROM accounts_substitute x JOIN accounts_role named ON named.id = x.role_id
           WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)))))
+$function$;
+
+CREATE OR REPLACE FUNCTION public.list_search_sources()
+ RETURNS TABLE(organisation_id uuid, incident_id uuid, survivor_id uuid, source_id uuid, kind text, content text)
+ LANGUAGE sql
+ STABLE
+AS $function$
+  SELECT incident.organisation_id, incident.id, coalesce(incident.merged_into_id, incident.id),
+         source.id, source.kind, source.content
+  FROM (
+    SELECT id, id, 'title'::text, title::text FROM incidents_incident
+    UNION ALL
+    SELECT id, id, 'summary', summary FROM incidents_incident
+    UNION ALL
+    SELECT id, incident_id, 'note', text FROM incidents_note
+    UNION ALL
+    -- A resolution note and the reason for a reopening exist only in the audit log.
+    SELECT id, incident_id, 'note', coalesce(details ->> 'note', '') FROM timeline_event
+      WHERE kind = 'incident.noted' AND subject_kind = 'incident'
+    UNION ALL
+    SELECT id, incident_id,
+           CASE WHEN audience IN ('stakeholder', 'public') THEN 'external_update' ELSE 'internal_update' END, text
+      FROM communications_update
+    UNION ALL
+    SELECT postmortem.id, postmortem.incident_id, 'postmortem', latest.content
+      FROM postmortems_postmortem postmortem, LATERAL (
+        SELECT concat_ws(' ', summary, impact, causes, went_well, went_badly) AS content FROM postmortems_wording
+        WHERE postmortem_id = postmortem.id ORDER BY number DESC LIMIT 1) latest
+  ) source (id, incident_id, kind, content)
+  JOIN incidents_incident incident ON incident.id = source.incident_id
 $function$;
 
 CREATE OR REPLACE FUNCTION public.mark_deployment_unlinked()
@@ -1139,6 +1287,21 @@ BEGIN
 EXCEPTION
   WHEN lock_not_available THEN RETURN false;
 END $function$;
+
+CREATE OR REPLACE FUNCTION public.move_search_documents()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+  UPDATE incidents_searchdocument SET survivor_id = coalesce(NEW.merged_into_id, NEW.id) WHERE incident_id = NEW.id;
+  RETURN NULL;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.normalise_search_text(content text)
+ RETURNS text
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+RETURN translate(fold_search_text(content), '-_/#‐‒–'::text, ''::text);
 
 CREATE OR REPLACE FUNCTION public.notify_runner_job()
  RETURNS trigger
@@ -1313,6 +1476,21 @@ BEGIN
     coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'theirs'), '[]'),
     string_agg(regexp_replace(word, '[^[:alnum:]]+', '.{1,60}', 'g'), '|') FILTER (WHERE sought <> 'theirs')
   INTO everywhere, alone, theirs, seek FROM told;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.refresh_search_documents()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  id_column text := TG_ARGV[0];
+  changed_id uuid := coalesce(to_jsonb(NEW), to_jsonb(OLD)) ->> id_column;
+BEGIN
+  DELETE FROM incidents_searchdocument WHERE source_id = changed_id;
+  INSERT INTO incidents_searchdocument (id, organisation_id, incident_id, survivor_id, source_id, kind, text)
+    SELECT gen_random_uuid(), source.* FROM list_search_sources() source WHERE source.source_id = changed_id
+    ON CONFLICT (source_id, kind) DO UPDATE SET text = excluded.text;
+  RETURN NULL;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.reject_active_toggles()
@@ -1673,6 +1851,7 @@ CREATE TRIGGER incident_is_not_merged BEFORE INSERT ON communications_link FOR E
 
 -- Triggers on communications_update, in firing order
 CREATE TRIGGER incident_is_not_merged BEFORE INSERT ON communications_update FOR EACH ROW EXECUTE FUNCTION reject_merged_incident();
+CREATE TRIGGER text_is_indexed AFTER INSERT OR DELETE OR UPDATE OF text, audience, incident_id ON communications_update FOR EACH ROW EXECUTE FUNCTION refresh_search_documents('id');
 CREATE TRIGGER update_is_approved BEFORE INSERT OR UPDATE ON communications_update FOR EACH ROW WHEN (new.question_id IS NOT NULL AND NOT is_erasure_running()) EXECUTE FUNCTION check_update_approval();
 
 -- Triggers on communications_waitingmaintenance, in firing order
@@ -1717,10 +1896,13 @@ CREATE TRIGGER attachment_is_immutable BEFORE DELETE OR UPDATE ON incidents_atta
 -- Triggers on incidents_incident, in firing order
 CREATE CONSTRAINT TRIGGER incident_is_recorded AFTER INSERT OR UPDATE ON incidents_incident DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_state_change_event();
 CREATE TRIGGER merge_is_final_and_acyclic BEFORE UPDATE ON incidents_incident FOR EACH ROW WHEN (new.merged_into_id IS NOT NULL OR old.merged_into_id IS NOT NULL) EXECUTE FUNCTION check_incident_merge();
+CREATE TRIGGER search_follows_merge AFTER UPDATE OF merged_into_id ON incidents_incident FOR EACH ROW EXECUTE FUNCTION move_search_documents();
+CREATE TRIGGER text_is_indexed AFTER INSERT OR UPDATE OF title, summary ON incidents_incident FOR EACH ROW EXECUTE FUNCTION refresh_search_documents('id');
 
 -- Triggers on incidents_note, in firing order
 CREATE TRIGGER incident_is_not_merged BEFORE INSERT ON incidents_note FOR EACH ROW EXECUTE FUNCTION reject_merged_incident();
 CREATE CONSTRAINT TRIGGER note_is_recorded AFTER INSERT OR UPDATE ON incidents_note DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_state_change_event();
+CREATE TRIGGER text_is_indexed AFTER INSERT OR DELETE OR UPDATE OF text, incident_id ON incidents_note FOR EACH ROW EXECUTE FUNCTION refresh_search_documents('id');
 
 -- Triggers on playbooks_revision, in firing order
 CREATE TRIGGER published_revision_is_immutable BEFORE DELETE OR UPDATE ON playbooks_revision FOR EACH ROW WHEN (NOT is_erasure_running()) EXECUTE FUNCTION check_revision_change();
@@ -1734,6 +1916,7 @@ CREATE TRIGGER review_snapshot_is_immutable BEFORE DELETE OR UPDATE ON postmorte
 
 -- Triggers on postmortems_wording, in firing order
 CREATE TRIGGER postmortem_revision_is_immutable BEFORE DELETE OR UPDATE ON postmortems_wording FOR EACH ROW EXECUTE FUNCTION reject_change();
+CREATE TRIGGER text_is_indexed AFTER INSERT OR DELETE OR UPDATE ON postmortems_wording FOR EACH ROW EXECUTE FUNCTION refresh_search_documents('postmortem_id');
 
 -- Triggers on providers_connection, in firing order
 CREATE TRIGGER bind_connection_credentials BEFORE INSERT ON providers_connection FOR EACH ROW WHEN (new.credentials_destination IS NULL) EXECUTE FUNCTION bind_connection_credentials();
@@ -1788,3 +1971,4 @@ CREATE CONSTRAINT TRIGGER event_is_chained AFTER INSERT ON timeline_event DEFERR
 CREATE TRIGGER event_is_immutable BEFORE DELETE OR UPDATE ON timeline_event FOR EACH ROW EXECUTE FUNCTION check_audit_event_change();
 CREATE TRIGGER event_is_never_truncated BEFORE TRUNCATE ON timeline_event FOR EACH STATEMENT EXECUTE FUNCTION reject_change();
 CREATE TRIGGER event_is_stamped BEFORE INSERT ON timeline_event FOR EACH ROW EXECUTE FUNCTION chain_audit_event();
+CREATE TRIGGER text_is_indexed AFTER INSERT OR UPDATE OF details ON timeline_event FOR EACH ROW WHEN (new.kind::text = 'incident.noted'::text AND new.subject_kind::text = 'incident'::text) EXECUTE FUNCTION refresh_search_documents('id');

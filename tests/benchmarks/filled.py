@@ -41,6 +41,7 @@ TABLES = (
     "deployments_service", "deployments_environment", "deployments_environmentconnection", "deployments_deployment",
     "incidents_incident", "incidents_affected", "approvals_question", *APPROVAL_CHILD_TABLES, "rollbacks_plan",
     "rollbacks_rollback", *ROLLBACK_CHILD_TABLES, "communications_subscription", "checks_proberound", "timeline_event",
+    "incidents_note", "communications_update", "postmortems_postmortem", "postmortems_wording",
 )  # fmt: skip
 TIMESTAMP_SQL = "(now() - interval '3 years' + ({k}) * interval '3 years' / {most})"  # timestamp of row k
 APPEND_EVENTS_SQL = """
@@ -81,9 +82,11 @@ def fill(slug: str, companies: int) -> None:
         _copy_services(copier, template, SERVICES * companies)
         _copy_releases(copier, template)
         _copy_incidents(copier, template, incidents)
+        _insert_incident_texts(copier, template)
         _insert_subscribers(copier, SUBSCRIBERS * companies)
         _copy_rollbacks(copier, template, ROLLBACKS * companies, incidents)
         _copy_audit_events(copier, template, incidents)
+        cursor.execute("SELECT backfill_search_documents()")
         copier.set_triggers("ENABLE")
         cursor.execute("COMMIT")
         cursor.execute("VACUUM ANALYZE")
@@ -295,6 +298,36 @@ def _copy_incidents(copier: Copier, template: Rollback, incidents: int) -> None:
         f"generate_series(1, {incidents}) k",
         {},
         ("id", "incident_id"),
+    )
+
+
+def _insert_incident_texts(copier: Copier, template: Rollback) -> None:
+    """Give each copied incident three notes and two updates, and every fourth a draft post-mortem."""
+    copier.cursor.execute(
+        f"""CREATE TEMP TABLE copied_incidents AS SELECT *, '{template.requester_id}'::uuid AS author
+            FROM incidents_incident WHERE organisation_id = '{copier.organisation}' AND number > 10000;
+            INSERT INTO incidents_note
+              (id, organisation_id, incident_id, author_id, text, occurred_at, created_at, recalled, corrections)
+            SELECT gen_random_uuid(), organisation_id, id, author, text, declared_at, declared_at, false, 0
+            FROM copied_incidents, unnest(ARRAY[
+              'Support reports that order ORD-' || (690000 + number) || ' is affected. Trace ' || md5(id::text),
+              (ARRAY['OperationalError: too many clients already', 'ReadTimeout: upstream did not respond',
+                     'OOMKilled: memory limit exceeded'])[1 + number % 3] || ' (pid ' || number || ')',
+              'Restarted the workers and watched the queue drain. Latency is back to normal.']) text;
+            INSERT INTO communications_update
+              (id, organisation_id, incident_id, author_id, audience, phase, text, created_at, routed_at, mailed_at)
+            SELECT gen_random_uuid(), organisation_id, id, author, audience, 'resolved',
+              'A fix is in place and delayed requests have been processed.', resolved_at, resolved_at, resolved_at
+            FROM copied_incidents, unnest(ARRAY['internal', 'stakeholder']) audience;
+            INSERT INTO postmortems_postmortem (id, organisation_id, incident_id, state, begun_at)
+            SELECT pg_temp.key('postmortem', number), organisation_id, id, 'draft', closed_at
+            FROM copied_incidents WHERE number % 4 = 0;
+            INSERT INTO postmortems_wording (id, organisation_id, postmortem_id, number, author_id, written_at,
+              summary, impact, causes, went_well, went_badly, chosen)
+            SELECT gen_random_uuid(), organisation_id, pg_temp.key('postmortem', number), 1, author, closed_at,
+              title, 'A third of all requests failed for 40 minutes.', 'The certificate of the proxy expired.',
+              'The rollback was approved quickly.', 'No alert warned us beforehand.', '{{}}'
+            FROM copied_incidents WHERE number % 4 = 0"""
     )
 
 

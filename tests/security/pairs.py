@@ -274,6 +274,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "delete_drill_calendar": "drills:revoke_calendar",
     "get_postmortem": "postmortems:postmortem",
     "get_public_postmortem": "postmortems:public_version",
+    "get_similar_incidents": "postmortems:similar_incidents",
     "get_meeting": "postmortems:meeting",
     "create_evidence": "postmortems:export_evidence",
     "create_postmortem": "postmortems:create",

@@ -9,9 +9,8 @@ from ninja import Field, Query, Router
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.accounts.search.query import parse_query
+from apps.accounts.search.query import MAX_QUERY_LENGTH, parse_query
 from apps.accounts.search.registry import DEFAULT_LIMIT, MAX_LIMIT, ResultGroup, ResultKind, SearchResult, search
-from apps.core.pickers.picker import MAX_QUERY_LENGTH
 
 router = Router(tags=["search"])
 
@@ -31,6 +30,7 @@ class SearchItem(rest_api.ResponseSchema):
     reference: str | None = Field(description="A short identifier, such as INC-7.")
     title: str
     detail: str
+    excerpt: str | None = Field(description="The source and part of the text that matched, unless the title did.")
     severity: str | None
     state: str | None
     timestamp: rest_api.PreciseTimestamp | None
@@ -43,6 +43,7 @@ class SearchItem(rest_api.ResponseSchema):
             reference=result.reference or None,
             title=result.title,
             detail=result.detail,
+            excerpt=result.excerpt or None,
             severity=result.severity or None,
             state=result.state or None,
             timestamp=result.timestamp,

@@ -12,13 +12,15 @@ from django.db.models.lookups import StartsWith
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.normalisation import FoldedText, fold_text, normalise_name, sanitise_input
-from apps.core.pickers.picker import MAX_QUERY_LENGTH
 
 ModelT = TypeVar("ModelT", bound=Model)
+MAX_QUERY_LENGTH = 1000  # enough for a pasted error message
+MIN_WORD_LENGTH = 3
 QUERY_TOO_LONG_MESSAGE = f"The search is too long. Shorten it to {MAX_QUERY_LENGTH} characters or fewer."
 TERM_RE = re.compile(r"[^\W_]+(?:\.\d[^\W_]*)*")  # a version such as v2.31.0 is one term
 VERSION_RE = re.compile(r"v?(\d+\.\d.*)")
 REFERENCE_RE = re.compile(r"(inc|rb|cr|)(\d{1,9})", re.ASCII)  # applied to the normalised query
+EMBEDDED_REFERENCE_RE = re.compile(r"(?<![\w-])(?:(inc|rb|cr)[-\u2010-\u2015 #]{0,2}|#)([0-9]{1,9})(?!\w|\.\d)")
 
 
 class ContainsAll(Func):
@@ -34,6 +36,19 @@ class Reference(NamedTuple):
 
     prefix: str
     number: int
+
+
+@dataclass(frozen=True)
+class QualifiedReference:
+    """A query such as “INC-7 orders”, split into the reference and the other words."""
+
+    reference: Reference
+    remainder: SearchQuery
+
+    @property
+    def terms(self) -> tuple[str, ...]:
+        """The terms of the query, with the reference as a single one."""
+        return (f"{self.reference.prefix}{self.reference.number}", *self.remainder.terms)
 
 
 @dataclass(frozen=True)
@@ -58,6 +73,21 @@ class SearchQuery:
             return None
         prefix, number = match.groups()
         return Reference(prefix, int(number))
+
+    @property
+    def words(self) -> list[str]:
+        """The terms without numbers, identifiers and very short words."""
+        return [term for term in self.terms if term.isalpha() and len(term) >= MIN_WORD_LENGTH]
+
+    def split_reference(self) -> QualifiedReference | None:
+        """Separate the first reference from the rest of the query, or return None if it has none."""
+        folded_text = fold_text(self.text)
+        match = EMBEDDED_REFERENCE_RE.search(folded_text)
+        if match is None:
+            return None
+        prefix, number = match.groups(default="")
+        remainder = EMBEDDED_REFERENCE_RE.sub(" ", folded_text, count=1)
+        return QualifiedReference(Reference(prefix, int(number)), SearchQuery(remainder, split_terms(remainder)))
 
     def matches_text(self, text: str) -> bool:
         """Return whether `text` contains every term."""
@@ -85,9 +115,14 @@ def parse_query(text: str) -> SearchQuery:
     """Parse user input. Raises InvalidInputError if it is too long."""
     if len(text.strip()) > MAX_QUERY_LENGTH:
         raise InvalidInputError(QUERY_TOO_LONG_MESSAGE, field="q")
+    return SearchQuery(sanitise_input(text), split_terms(text))
+
+
+def split_terms(text: str) -> tuple[str, ...]:
+    """Return the distinct folded terms of a text, in order."""
     terms = []
     for word in TERM_RE.findall(fold_text(text)):
         term = word.removeprefix("v") if VERSION_RE.fullmatch(word) else word  # so that "v1.2" also finds "1.2"
         if term not in terms:
             terms.append(term)
-    return SearchQuery(sanitise_input(text), tuple(terms))
+    return tuple(terms)

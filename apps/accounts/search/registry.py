@@ -37,6 +37,7 @@ class SearchResult:
     id: str = ""
     reference: str = ""
     detail: str = ""
+    excerpt: str = ""
     severity: str = ""
     state: str = ""
     timestamp: datetime | None = None

@@ -38,7 +38,7 @@ from apps.incidents.commitments import FollowUp, list_follow_ups
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 from apps.incidents.scope_changes import ImpactChange
-from apps.incidents.search import filter_by_query
+from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
 from apps.incidents.terms import parse_severity_filter
 from apps.timeline import entries
@@ -131,7 +131,9 @@ class IncidentListing(rest_api.Listing):
     commander: str | None = Field(
         None, description="The commander's user ID or email. Matches only incidents to which you have internal access."
     )
-    q: str | None = Field(None, description="Search the reference, title, service name and summary.")
+    q: str | None = Field(
+        None, description="Search the reference, title, service name, summary, notes, updates and post-mortem."
+    )
 
 
 class TimelineListing(rest_api.Listing):

@@ -7,12 +7,11 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
-from apps.accounts.search.query import QUERY_TOO_LONG_MESSAGE, parse_query
+from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE, parse_query
 from apps.accounts.visibility import get_visibility
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.core.pickers.picker import MAX_QUERY_LENGTH
 from apps.incidents.models import IncidentQuerySet, Severity
-from apps.incidents.search import filter_by_query
+from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
 
 

@@ -1,0 +1,61 @@
+"""Narrows a search to candidate rows through the GIN indexes.
+
+Row-level security keeps the application's role from using those indexes, because LIKE and @@ are not leakproof. The
+lookups are therefore SECURITY DEFINER functions that return only IDs. The caller still has to check that a candidate
+is visible and that it matches.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from enum import Enum
+from uuid import UUID
+
+from django.db import connection
+from django.db.models import Q
+
+MIN_TERM_LENGTH = 3  # a shorter term has no trigram
+MAX_HITS_PER_TERM = 200  # a more common term is found sooner by reading the newest rows first
+MAX_LOOKUPS = 16
+FEW_CANDIDATES = 10  # checking these costs less than another lookup
+
+
+class IndexLookup(Enum):
+    """The query for one term. Its parameters are the organisation, the term and a limit."""
+
+    INCIDENT_TITLES = "SELECT find_incident_candidates(%s, %s, %s, titles_only => true)"
+    INCIDENT_TEXTS = "SELECT find_incident_candidates(%s, %s, %s, titles_only => false)"
+    ROLLBACKS = "SELECT find_rollback_candidates(%s, %s, %s)"
+
+
+def build_candidate_filter(
+    lookup: IndexLookup, organisation_id: UUID, terms: Sequence[str], *, max_missing: int = 0
+) -> Q:
+    """Return a filter that keeps at least the rows that lack no more than `max_missing` of the terms."""
+    indexed_terms = [term for term in terms if len(term) >= MIN_TERM_LENGTH]
+    # Identifiers and long words tend to be the rarest.
+    indexed_terms.sort(key=lambda term: (term.isalpha(), -len(term)))
+    condition = Q()
+    hit_counts: Counter[UUID] = Counter()
+    rare_term_count = 0
+    for term in indexed_terms[:MAX_LOOKUPS]:
+        hits = _fetch_hits(lookup, organisation_id, term)
+        if len(hits) > MAX_HITS_PER_TERM:
+            continue
+        hit_counts.update(set(hits))
+        rare_term_count += 1
+        min_hits = rare_term_count - max_missing
+        if min_hits < 1:
+            continue
+        candidate_ids = [pk for pk, count in hit_counts.items() if count >= min_hits]
+        condition = Q(pk__in=candidate_ids)
+        if len(candidate_ids) <= FEW_CANDIDATES:
+            break
+    return condition
+
+
+def _fetch_hits(lookup: IndexLookup, organisation_id: UUID, term: str) -> list[UUID]:
+    with connection.cursor() as cursor:
+        cursor.execute(lookup.value, [organisation_id, term, MAX_HITS_PER_TERM + 1])
+        return [pk for (pk,) in cursor.fetchall()]

@@ -1,0 +1,1 @@
+"""Text search for incidents. See docs/architecture/search.md."""

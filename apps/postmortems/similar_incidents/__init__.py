@@ -1,0 +1,1 @@
+"""Similar past incidents, with what is recorded about how each one ended."""
