@@ -127,6 +127,7 @@ nav:
       - architecture/index.md
       - architecture/run-lifecycle.md
       - architecture/invariants.md
+      - architecture/search.md
       - architecture/runner-protocol.md
       - architecture/frontend.md
       - architecture/fault-campaign.md
