@@ -936,7 +936,12 @@ BEGIN
     UNION ALL
     SELECT survivor_id FROM incidents_searchdocument
       WHERE (organisation_id = organisation) IS TRUE AND (kind = 'title' OR NOT titles_only)
-        AND (normalised_text LIKE pattern OR vector @@ stem)
+        AND length(term) >= 3 AND (normalised_text LIKE pattern OR vector @@ stem)
+    UNION ALL
+    -- A shorter term has no trigram, and reading the table is faster than reading the whole index.
+    SELECT survivor_id FROM incidents_searchdocument
+      WHERE organisation_id = organisation AND (kind = 'title' OR NOT titles_only)
+        AND length(term) < 3 AND (strpos(normalised_text, term) > 0 OR vector @@ stem)
     LIMIT max_hits;
 END $function$;
 
@@ -1099,6 +1104,16 @@ AS $function$
   SELECT 'name ' || string_agg(word, ' ' ORDER BY word)
     FROM regexp_split_to_table(regexp_replace(normalize(lower(name), NFKD), '[\u0300-\u036f]', '', 'g'), '[\s,.]+') word
    WHERE word <> '' HAVING count(*) > 0
+$function$;
+
+CREATE OR REPLACE FUNCTION public.intersect_incident_candidates(organisation uuid, terms text[], min_count integer, titles_only boolean)
+ RETURNS SETOF uuid
+ LANGUAGE sql
+ STABLE
+AS $function$
+  SELECT id FROM unnest(terms) term,
+    LATERAL (SELECT DISTINCT find_incident_candidates(organisation, term, NULL, titles_only) AS id) hits
+  GROUP BY id HAVING count(*) >= min_count
 $function$;
 
 CREATE OR REPLACE FUNCTION public.is_deployment_duplicate(duplicate_id uuid, survivor_id uuid)

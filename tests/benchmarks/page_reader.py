@@ -30,8 +30,11 @@ SEARCHES = (
 API = "/api/"
 
 
-def serve_measurements(slug: str) -> None:
-    """Print the available URLs, then print seconds, queries and bytes for each URL on stdin."""
+def serve_measurements(slug: str, *, crawl: bool = True) -> None:
+    """Print the available URLs, then print seconds, queries and bytes for each URL on stdin.
+
+    Without `crawl`, the only URL listed is the page of the first incident.
+    """
     logging.disable(logging.WARNING)  # probing endpoints that need parameters logs warnings
     organisation = Organisation.objects.get(slug=slug)
     admin = Person.objects.filter(organisation=organisation, roles__slug="admin", active=True).order_by("created_at")[0]
@@ -41,8 +44,12 @@ def serve_measurements(slug: str) -> None:
     browser.force_login(admin.user)
     api_client = Client(SERVER_NAME="localhost", headers={"authorization": f"Bearer {secret}"})
     advice = reverse("rollbacks:advice", args=[incident.pk])
-    pages = crawl_pages(browser, "/", reverse("incidents:incident", args=[incident.pk]), advice)
-    print(json.dumps([*pages.values(), *SEARCHES, *list_api_urls(api_client, incident)]), flush=True)
+    incident_url = incident.get_absolute_url()
+    urls = [incident_url]
+    if crawl:
+        pages = crawl_pages(browser, "/", incident_url, advice)
+        urls = [*pages.values(), *SEARCHES, *list_api_urls(api_client, incident)]
+    print(json.dumps(urls), flush=True)
     for line in sys.stdin:
         url = line.strip()
         print(json.dumps(measure_request(api_client if url.startswith(API) else browser, url)), flush=True)

@@ -83,9 +83,9 @@ def run_instance(folder: Path) -> Iterator[Instance]:
 
 
 @contextmanager
-def start_reader(instance: Instance) -> Iterator[Reader]:
+def start_reader(instance: Instance, *, crawl: bool = True) -> Iterator[Reader]:
     """Start a reader within the instance."""
-    code = f"from tests.benchmarks import page_reader; page_reader.serve_measurements({TEAM!r})"
+    code = f"from tests.benchmarks import page_reader; page_reader.serve_measurements({TEAM!r}, crawl={crawl})"
     command = _build_shell_command(instance, code)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
         yield reader

@@ -44,9 +44,10 @@ def main() -> None:
     urls += [f"/api/v1/incidents?{urlencode({'q': query})}" for query in LIST_QUERIES]
     with ExitStack() as stack:
         instances = [stack.enter_context(pages.run_instance(folder / size)) for size in SIZES]
-        large, tenfold = [stack.enter_context(pages.start_reader(instance)) for instance in instances]
+        large, tenfold = [stack.enter_context(pages.start_reader(instance, crawl=False)) for instance in instances]
         pages.read_reply(large)  # each reader first lists its URLs
-        urls += [url for url in pages.read_reply(tenfold) if url.endswith("/similar")]
+        (incident_url,) = pages.read_reply(tenfold)
+        urls.append(f"{incident_url}similar/")
         print("| URL | Large (ms) | Tenfold (ms) | Ratio |\n|---|---|---|---|")
         for url in urls:
             rounds = [measure_round(large, tenfold, url) for _ in range(WARMUP_ROUNDS + ROUNDS)]
