@@ -36,7 +36,7 @@ def test_palette_works_by_keyboard_and_drops_superseded_searches(settings: Any, 
         expect(active_option).to_contain_text("Freezes")
 
         search_box.fill("x" * 10_000)
-        expect(page.get_by_text("300 characters")).to_be_visible()
+        expect(page.get_by_text("1000 characters")).to_be_visible()
         page.keyboard.press("Escape")
         expect(search_box).to_be_hidden()
 

@@ -38,7 +38,7 @@ IS_TITLE = models.Q(kind="title")
 
 
 class Migration(migrations.Migration):
-    dependencies = [("accounts", "0014_rename_constraints"), ("incidents", "0010_rename_constraints")]
+    dependencies = [("accounts", "0014_rename_constraints"), ("incidents", "0011_impact_history")]
     operations = [
         migrations.RunSQL(FUNCTIONS_SQL, DROP_FUNCTIONS_SQL),
         define_tenant_table(

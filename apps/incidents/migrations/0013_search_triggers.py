@@ -81,7 +81,6 @@ BULK_STATEMENTS = [
        USING gin (fold_search_text(title) gin_trgm_ops) WITH (fastupdate = off)""",
     """CREATE INDEX IF NOT EXISTS deployment_version_trigrams ON deployments_deployment
        USING gin (fold_search_text(version) gin_trgm_ops) WITH (fastupdate = off)""",
-    "ANALYZE incidents_searchdocument, approvals_question, deployments_deployment",
 ]
 # client_min_messages hides the notice that a term is a stop word. Without enable_seqscan = off, the LIMIT would make
 # the planner scan a table in the hope of early matches.
@@ -189,7 +188,7 @@ class Migration(migrations.Migration):
         ("approvals", "0013_rename_constraints"),
         ("communications", "0013_maintenance_relations"),
         ("deployments", "0026_organisation_environments"),
-        ("incidents", "0011_search_index"),
+        ("incidents", "0012_search_index"),
         ("postmortems", "0003_rename_constraints"),
         ("rollbacks", "0028_organisation_attempts"),
     ]
