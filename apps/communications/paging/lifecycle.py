@@ -8,7 +8,7 @@ from datetime import timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
@@ -133,11 +133,13 @@ def get_due_pages() -> QuerySet[Page]:
     has_failed_attempt = ~Q(last_error="") | Q(attempts__gt=1)
     keeps_failing = has_failed_attempt & Q(delivered_at=None, created_at__lt=Now() - DELIVERY_TIMEOUT)
     current_notifications = Notification.objects.filter(page=OuterRef("pk"), page_level=OuterRef("level"))
-    may_reach_recipient = Exists(current_notifications.exclude(Q(state="given_up") | keeps_failing))
+    viable_notifications = current_notifications.exclude(Q(state="given_up") | keeps_failing)
+    # Not `Exists`: inside an OR, Postgres may evaluate that by hashing the whole table.
+    pages = Page.objects.unresolved().alias(viable_notification=Subquery(viable_notifications.values("pk")[:1]))
 
     can_escalate = Q(acknowledged_at=None) & ~Q(level=PageLevel.ADMINISTRATORS)
-    must_escalate = can_escalate & (Q(escalates_at__lte=Now()) | ~may_reach_recipient)
-    return Page.objects.unresolved().filter(must_escalate | Q(incident__resolved_at__isnull=False))
+    must_escalate = can_escalate & (Q(escalates_at__lte=Now()) | Q(viable_notification__isnull=True))
+    return pages.filter(must_escalate | Q(incident__resolved_at__isnull=False))
 
 
 def advance_due_pages() -> int:

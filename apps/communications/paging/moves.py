@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
@@ -27,17 +27,18 @@ from apps.timeline.models import Event
 def get_moved_incidents() -> QuerySet[Incident]:
     """Return the open incidents with a move that their pages do not reflect yet."""
     moves = Event.objects.filter(incident=OuterRef("pk"), kind=MOVED.name)
-    pages = Page.objects.filter(incident=OuterRef("incident"))
-    earlier_pages = pages.filter(resolved_at=None, routed_at__lt=OuterRef("occurred_at"))
-    later_pages = pages.filter(routed_at__gte=OuterRef("occurred_at"))
-    has_outdated_page = Exists(moves.filter(Exists(earlier_pages)))
-    has_unpaged_move = Exists(moves.filter(~Exists(later_pages), occurred_at__gt=Now() - SWEEP_WINDOW))
+    latest_move_time = Subquery(moves.order_by("-occurred_at").values("occurred_at")[:1])
+    incidents = Incident.objects.active().alias(moved_at=latest_move_time)
+    pages = Page.objects.filter(incident=OuterRef("pk"))
+    has_outdated_page = Exists(pages.filter(resolved_at=None, routed_at__lt=OuterRef("moved_at")))
+    has_current_page = Exists(pages.filter(routed_at__gte=OuterRef("moved_at")))
+    has_unpaged_move = Q(moved_at__gt=Now() - SWEEP_WINDOW) & ~has_current_page
 
     # If no one was paged so far and the new team has no pager, the announcement in its chat is enough.
     links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"))
     is_chat_enough = Exists(links.filter(role=CHAT_ROLE)) & ~Exists(links.filter(role=PAGING_ROLE))
     needs_first_page = Q(severity__in=URGENT_SEVERITIES) & has_unpaged_move & ~is_chat_enough
-    return Incident.objects.active().filter(has_outdated_page | needs_first_page)
+    return incidents.filter(has_outdated_page | needs_first_page)
 
 
 def transfer_pages() -> int:

@@ -17,6 +17,7 @@ from apps.incidents import lifecycle as incidents
 from apps.readiness.checks import paging as paging_check
 from apps.readiness.context import build_context
 from tests.communications.support.paging import list_page_events, list_paged_addresses, run_workers, skip_minutes
+from tests.incidents.factories import IncidentFactory
 
 
 def list_readiness_states(team):
@@ -115,3 +116,12 @@ def test_only_urgent_detection_pages_even_after_worker_outage(team, severity, pa
     IncidentDetection.objects.update(raised_at=timezone.now() - timedelta(hours=3))
     run_workers()
     assert len(list_paged_addresses()) == page_count
+
+
+def test_page_names_its_alert_and_not_an_open_minor_incident(team):
+    minor_incident = IncidentFactory(environment=team.environment, severity="P3", title="Typo in the footer")
+    pages = [team.page("Payments are down"), team.page("Orders are down")]
+    for page, message in zip(pages, mail.outbox, strict=True):
+        assert page.incident != minor_incident
+        assert page.incident == page.alert.incident
+        assert message.subject.endswith(page.alert.title)

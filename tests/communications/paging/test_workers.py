@@ -1,5 +1,6 @@
 """Paging while workers are busy, late or concurrent."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from smtplib import SMTPRecipientsRefused
@@ -10,7 +11,7 @@ from django.db.models import Min
 
 from apps.communications.models import Notification, Page, PersonalChannel
 from apps.communications.notifications import alert_paging, delivery
-from apps.communications.paging import moves
+from apps.communications.paging import lifecycle, moves
 from apps.communications.people.messages import enqueue_for_person
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert
@@ -103,3 +104,13 @@ def test_paging_does_not_lock_merged_incident(team):
     with transaction.atomic():
         Incident.objects.select_for_update(no_key=True).get(pk=duplicate.pk)
         assert run_in_other_worker(alert_paging.page_on_call) == 1
+
+
+def test_due_queries_use_indexes_of_large_tables(team):
+    with transaction.atomic():
+        connection.cursor().execute("SET LOCAL enable_seqscan = off")
+        assert "Index Cond: (page_id = communications_page.id)" in lifecycle.get_due_pages().explain()
+        plan = moves.get_moved_incidents().explain()
+    event_scans = re.findall(r"Scan.* on timeline_event.*\n(.*)", plan)
+    assert event_scans
+    assert all("Cond: (incident_id = incidents_incident.id)" in condition for condition in event_scans)
