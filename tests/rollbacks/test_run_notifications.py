@@ -55,6 +55,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, (
         "the paging provider repeats its own alerts"
     )
+    assert Notification.objects.get(connection__provider="pagerduty").pager_state == "triggered"
     delivery.deliver_due()
     assert scenario.rae.email in {email for message in mail.outbox for email in message.to}
     # Completing the manual step stops the reminders.

@@ -23,8 +23,8 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.communications.chat import group_progress
+from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Notification, RouteTiming
-from apps.communications.notifications.alert_paging import PAGING_ROLE
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import MAX_NAMES_LISTED
@@ -37,6 +37,7 @@ from apps.communications.notifications.run_messages import (
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
+from apps.communications.paging.external_pagers import enqueue_trigger
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
@@ -285,7 +286,7 @@ def _queue_notifications(
         channel_names.append(pager.name)
         if is_first:  # a pager sends its own reminders
             text = render(group_progress.get_channel_visibility(pager, incident)).text
-            enqueue(pager, text, reason=round_key, subject=message.subject, incident=incident)
+            enqueue_trigger(pager, text, reason=round_key, subject=message.subject, incident=incident)
     return channel_names
 
 
