@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from django.db.models import Case, Q, When
+from django.db.models import Case, Func, Q, UUIDField, Value, When
 
 from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.search.candidates import IndexLookup, build_candidate_filter
+from apps.accounts.search.candidates import (
+    MAX_INTERSECTED_TERMS,
+    TRIGRAM_LENGTH,
+    IndexLookup,
+    build_candidate_filter,
+    match_recent,
+)
 from apps.accounts.search.query import Reference, SearchQuery
 from apps.accounts.search.registry import SearchResult
 from apps.accounts.visibility import Visibility, filter_by_visibility, get_internal_visibility, get_visibility
@@ -22,6 +28,13 @@ RESULT_FIELDS = (
     *("group__number", "group__state", "group__joint_approval__title"),
 )
 NUMBER_FIELDS = {"rb": "number", "cr": "group__number"}  # by reference prefix
+
+
+class RollbackCandidates(Func):
+    """A subquery for the IDs of all rollbacks that the indexes list for an organisation and a term."""
+
+    template = "(SELECT find_rollback_candidates(%(expressions)s, max_hits => NULL))"
+    output_field = UUIDField()
 
 
 def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
@@ -68,11 +81,15 @@ def _build_condition(viewer: Principal, query: SearchQuery) -> Q:
     if prefix:
         return _match_reference(viewer, Reference(prefix, number))
 
+    is_candidate = _match_candidates(viewer, query)
     qualified = query.split_reference()
     if qualified and qualified.reference.prefix:  # such as "RB-7 checkout"
-        return _match_reference(viewer, qualified.reference) & _match_text(viewer, qualified.remainder)
+        is_referenced = _match_reference(viewer, qualified.reference)
+        has_other_terms = _match_text(viewer, qualified.remainder)
+        citation = SearchQuery(query.text, (qualified.spelling,))  # in a title such as "Recurrence of INC-7"
+        cites_reference = is_candidate & _match_text(viewer, citation)
+        return (is_referenced | cites_reference) & has_other_terms
 
-    is_candidate = build_candidate_filter(IndexLookup.ROLLBACKS, viewer.organisation_id, query.terms)
     # The planner expects almost no row to match LIKE ALL, and would read them all. With CASE it reads the newest first.
     has_terms = Case(When(_match_text(viewer, query), then=True), default=False)
     condition = is_candidate & Q(has_terms)
@@ -81,6 +98,20 @@ def _build_condition(viewer: Principal, query: SearchQuery) -> Q:
         group_ids = list(groups.values_list("pk", flat=True))  # a join inside the OR would prevent an index scan
         condition |= Q(number=number) | Q(group__in=group_ids)
     return condition
+
+
+def _match_candidates(viewer: Principal, query: SearchQuery) -> Q:
+    """Narrow the search through the indexes: by the rare terms, or else by the longest common ones."""
+    terms = sorted(query.terms, key=len, reverse=True)
+    if query.has_version:  # versions have only a trigram index
+        terms = [term for term in terms if len(term) >= TRIGRAM_LENGTH]
+    has_rare_terms = build_candidate_filter(IndexLookup.ROLLBACKS, viewer.organisation_id, terms)
+    if has_rare_terms:
+        return has_rare_terms
+    has_common_terms = Q()
+    for term in terms[:MAX_INTERSECTED_TERMS]:
+        has_common_terms &= Q(pk__in=RollbackCandidates(Value(viewer.organisation_id), Value(term)))
+    return match_recent(Rollback, viewer.organisation_id, "proposed_at") | has_common_terms
 
 
 def _match_reference(viewer: Principal, reference: Reference) -> Q:

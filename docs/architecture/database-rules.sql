@@ -936,12 +936,8 @@ BEGIN
     UNION ALL
     SELECT survivor_id FROM incidents_searchdocument
       WHERE (organisation_id = organisation) IS TRUE AND (kind = 'title' OR NOT titles_only)
-        AND length(term) >= 3 AND (normalised_text LIKE pattern OR vector @@ stem)
-    UNION ALL
-    -- A shorter term has no trigram, and reading the table is faster than reading the whole index.
-    SELECT survivor_id FROM incidents_searchdocument
-      WHERE organisation_id = organisation AND (kind = 'title' OR NOT titles_only)
-        AND length(term) < 3 AND (strpos(normalised_text, term) > 0 OR vector @@ stem)
+        AND (CASE WHEN length(term) >= 3 THEN normalised_text LIKE pattern
+                  ELSE list_short_substrings(normalised_text) @> ARRAY[term] END OR vector @@ stem)
     LIMIT max_hits;
 END $function$;
 
@@ -953,22 +949,28 @@ CREATE OR REPLACE FUNCTION public.find_rollback_candidates(organisation uuid, te
  SET enable_seqscan TO 'off'
  SET enable_hashjoin TO 'off'
  SET enable_mergejoin TO 'off'
+ SET plan_cache_mode TO 'force_custom_plan'
 AS $function$
 DECLARE
   pattern text := '%' || term || '%';
 BEGIN
   IF NOT is_tenant_accessible(organisation) THEN RETURN; END IF;
-  -- The disabled join methods would read every rollback. Nested loops stop at the limit.
+  -- A nested loop stops at the limit. A hash join reads every rollback, which pays off only without a limit.
+  IF max_hits IS NULL THEN PERFORM set_config('enable_hashjoin', 'on', true); END IF;
   RETURN QUERY
     WITH requests AS MATERIALIZED (
       SELECT id FROM approvals_question
-      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(title) LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE
+        AND CASE WHEN length(term) >= 3 THEN fold_search_text(title) LIKE pattern
+                 ELSE list_short_substrings(fold_search_text(title)) @> ARRAY[term] END
     ), incidents AS MATERIALIZED (
       SELECT incident_id AS id FROM incidents_searchdocument
-      WHERE (organisation_id = organisation) IS TRUE AND kind = 'title' AND normalised_text LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE AND kind = 'title'
+        AND CASE WHEN length(term) >= 3 THEN normalised_text LIKE pattern
+                 ELSE list_short_substrings(normalised_text) @> ARRAY[term] END
     ), releases AS MATERIALIZED (
       SELECT id FROM deployments_deployment
-      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(version) LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE AND length(term) >= 3 AND fold_search_text(version) LIKE pattern
     )
     SELECT run.id FROM incidents JOIN rollbacks_rollback run ON run.incident_id = incidents.id
     UNION ALL
@@ -1202,6 +1204,12 @@ AS $function$
   ) source (id, incident_id, kind, content)
   JOIN incidents_incident incident ON incident.id = source.incident_id
 $function$;
+
+CREATE OR REPLACE FUNCTION public.list_short_substrings(content text)
+ RETURNS text[]
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE COST 1000
+RETURN (string_to_array(content, NULL::text) || ARRAY(SELECT (pairs.head || pairs.tail) FROM UNNEST(string_to_array(list_short_substrings.content, NULL::text), string_to_array(substr(list_short_substrings.content, 2), NULL::text)) pairs(head, tail) WHERE ((pairs.head <> ' '::text) AND (pairs.tail <> ' '::text))));
 
 CREATE OR REPLACE FUNCTION public.mark_deployment_unlinked()
  RETURNS trigger

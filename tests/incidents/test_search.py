@@ -2,20 +2,25 @@
 
 import pytest
 from django.db import connection, transaction
+from django.utils import timezone
 
 from apps.accounts.people import erasure
 from apps.accounts.permission_codes import SEE
 from apps.accounts.search import candidates
 from apps.communications.updates.corrections import correct_update
 from apps.communications.updates.lifecycle import post_update
+from apps.drills.models import Drill
 from apps.incidents import lifecycle, merging, notes, scope
+from apps.incidents.models import Incident
 from apps.incidents.search.models import SearchDocument
+from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop
+from tests.db_triggers import constraints_disabled
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.rollbacks.conftest import scenario
 
@@ -62,13 +67,23 @@ def test_queries_match_every_kind_of_text(incident, ian, monkeypatch, max_hits):
     client = make_api_client(ian)
     for text in (
         *("kafka", "bouncer", "delayed", "parcels", "drained", "the certificates expiring", "portal kafka invoices"),
-        *("ORD48213", "ord-48213", "ord 48213", "#48213", "zurich", "连接失败"),
+        *("ORD48213", "ord-48213", "ord 48213", "#48213", "zurich", "连接失败", "连接", "库", "fk"),
         *("INC-1 orders", "orders (inc 1)", "#1 kafka", "INC-1: Orders are stuck"),
         ERROR_TEXT,
         "2026-03-01T03:12:09Z worker " + ERROR_TEXT.replace("4411", "9172"),
     ):
         assert list(search(client, text)) == ["INC-1"], text
-    for text in ("INC-2 kafka", "ORD48214", "kafka zebra", "%", "!:* & |", "no space left on device while writing"):
+    for text in (
+        "INC-2 kafka",
+        "ORD48214",
+        "kafka zebra",
+        "zq",
+        "%",
+        "\\",
+        "'",
+        "!:* & |",
+        "no space left on device while writing",
+    ):
         assert search(client, text) == {}, text
 
 
@@ -82,7 +97,7 @@ def test_title_matches_precede_newer_notes(incident, ian):
 
 def test_stakeholder_matches_only_external_text(incident, stella, mallory):
     client = make_api_client(stella)
-    for text in ("kafka", "ORD48213", "invoices pgbouncer", "drained", "certificate", "INC-1 kafka", ERROR_TEXT):
+    for text in ("kafka", "fk", "ORD48213", "invoices pgbouncer", "drained", "certificate", "INC-1 kafka", ERROR_TEXT):
         assert search(client, text) == {}, text
     assert search(client, "invoices") == {"INC-1": "Update: Invoices are delayed"}
     assert search(make_api_client(mallory), "parcels") == {}
@@ -215,3 +230,60 @@ def test_similar_incident_lists_rollback_of_its_duplicate(scenario):
     for text in (survivor.reference, f"{survivor.reference} portal", f"{rollback.reference} portal"):
         (group,) = make_api_client(scenario.rae).get("/api/v1/search", {"q": text, "kind": "rollback"}).json()["groups"]
         assert [item["reference"] for item in group["items"]] == [rollback.reference]
+
+
+def search_rollbacks(person, text):
+    groups = make_api_client(person).get("/api/v1/search", {"q": text, "kind": "rollback"}).json()["groups"]
+    return [item["reference"] for group in groups for item in group["items"]]
+
+
+@pytest.mark.parametrize("max_hits", [0, candidates.MAX_HITS_PER_TERM], ids=["common terms", "rare terms"])
+def test_rollback_terms_match_across_columns(scenario, monkeypatch, max_hits):
+    monkeypatch.setattr(candidates, "MAX_HITS_PER_TERM", max_hits)
+    rollback = scenario.propose()
+    Incident.objects.update(title="S3 uploads")
+    for text in ("s3", "ll", "roll uploads", f"s3 {rollback.target.version}"):
+        assert search_rollbacks(scenario.rae, text) == [rollback.reference], text
+    for text in ("zq", "uploads zq"):
+        assert search_rollbacks(scenario.rae, text) == [], text
+
+
+def test_title_that_contains_a_reference_is_found(scenario):
+    rollback = scenario.propose()
+    for title in ("Recurrence of INC-77", "Acme Inc 500 errors", "Caused by CR-0042", "Regression from PR #007"):
+        Incident.objects.update(title=title)
+        assert list(search(make_api_client(scenario.rae), title)) == [scenario.incident.reference], title
+        assert search_rollbacks(scenario.rae, title) == [rollback.reference], title
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("function", ["find_incident_candidates", "find_rollback_candidates"])
+def test_other_database_roles_cannot_call_the_lookups(function):
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT has_function_privilege('public', %s::regproc, 'EXECUTE')", [function])
+        assert cursor.fetchone() == (False,)
+
+
+def test_drill_is_not_a_similar_incident(scenario):
+    past = lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    current = IncidentFactory(environment=scenario.environment, title=past.title)
+    assert get_similar(scenario.rae, current)
+    playbook = Playbook.objects.filter(organisation=past.organisation).first()
+    with constraints_disabled():
+        Drill.objects.create(organisation=past.organisation, playbook=playbook, day=timezone.localdate(), incident=past)
+    assert get_similar(scenario.rae, current) == []
+
+
+@pytest.mark.django_db(transaction=True)
+def test_resolution_note_of_duplicate_needs_access_to_it(scenario, shop):
+    shop_user = create_shop_only_person(scenario, shop, {SEE})
+    duplicate = lifecycle.resolve(scenario.incident, by=scenario.rae, note="Purged the cache", anyway=True)
+    survivor = lifecycle.resolve(shop.incidents.get(), by=scenario.rae, anyway=True)
+    survivor = merging.merge(duplicate, survivor, by=scenario.rae)
+    current = IncidentFactory(environment=shop, title=survivor.title)
+    assert get_similar(scenario.rae, current)[0]["resolution_note"] == "Purged the cache"
+    assert get_similar(shop_user, current)[0]["resolution_note"] is None
+
+    lifecycle.reopen(survivor, by=scenario.rae, reason="It came back")
+    lifecycle.resolve(survivor, by=scenario.rae, anyway=True)
+    assert get_similar(scenario.rae, current)[0]["resolution_note"] is None

@@ -71,6 +71,8 @@ def assert_history_is_readable(client: PortalApi, counts: dict[str, int]) -> Non
     assert len(rollbacks) >= counts["rollbacks"]
     for incident in incidents:
         assert client.list_all(f"/incidents/{incident['id']}/timeline")
+        matches = client.list_all("/incidents", q=incident["title"])
+        assert incident["id"] in [match["id"] for match in matches]
     for rollback in rollbacks:
         assert client.get_rollback(rollback["id"])["steps"]
         plan = client.get(f"/rollbacks/{rollback['id']}/plan")

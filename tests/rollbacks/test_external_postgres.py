@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 from django.db import connection
 
+from apps.accounts.search.query import parse_query
+from apps.accounts.search.registry import ResultKind, search
 from apps.deployments.models import Freeze
 from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
@@ -107,6 +109,8 @@ def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgre
 
     assert state_of(rollback) == "succeeded"
     assert Freeze.objects.active().exists()
+    groups = search(scenario.rae, parse_query(scenario.incident.title))
+    assert {group.kind for group in groups} >= {ResultKind.INCIDENT, ResultKind.ROLLBACK}
 
 
 @pytest.mark.parametrize(

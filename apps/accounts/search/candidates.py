@@ -13,12 +13,14 @@ from enum import Enum
 from uuid import UUID
 
 from django.db import connection
-from django.db.models import Q
+from django.db.models import Model, Q, Subquery
 
-MIN_TERM_LENGTH = 3  # a shorter term has no trigram
+TRIGRAM_LENGTH = 3
 MAX_HITS_PER_TERM = 200  # a more common term is found sooner by reading the newest rows first
 MAX_LOOKUPS = 16
 FEW_CANDIDATES = 10  # checking these costs less than another lookup
+RECENT_ROWS = 50
+MAX_INTERSECTED_TERMS = 3
 
 
 class IndexLookup(Enum):
@@ -33,13 +35,12 @@ def build_candidate_filter(
     lookup: IndexLookup, organisation_id: UUID, terms: Sequence[str], *, max_missing: int = 0
 ) -> Q:
     """Return a filter that keeps at least the rows that lack no more than `max_missing` of the terms."""
-    indexed_terms = [term for term in terms if len(term) >= MIN_TERM_LENGTH]
     # Identifiers and long words tend to be the rarest.
-    indexed_terms.sort(key=lambda term: (term.isalpha(), -len(term)))
+    rarest_first = sorted(terms, key=lambda term: (len(term) < TRIGRAM_LENGTH, term.isalpha(), -len(term)))
     condition = Q()
     hit_counts: Counter[UUID] = Counter()
     rare_term_count = 0
-    for term in indexed_terms[:MAX_LOOKUPS]:
+    for term in rarest_first[:MAX_LOOKUPS]:
         hits = _fetch_hits(lookup, organisation_id, term)
         if len(hits) > MAX_HITS_PER_TERM:
             continue
@@ -53,6 +54,16 @@ def build_candidate_filter(
         if len(candidate_ids) <= FEW_CANDIDATES:
             break
     return condition
+
+
+def match_recent(model: type[Model], organisation_id: UUID, time_field: str) -> Q:
+    """Match the organisation's newest rows, or none if it has only a few.
+
+    In `match_recent(...) | lookup`, Postgres skips the lookup if the recent rows fill the page.
+    """
+    newest_first = model._default_manager.filter(organisation_id=organisation_id).order_by(f"-{time_field}")
+    cutoff = Subquery(newest_first.values(time_field)[RECENT_ROWS : RECENT_ROWS + 1])
+    return Q(**{f"{time_field}__gt": cutoff})
 
 
 def _fetch_hits(lookup: IndexLookup, organisation_id: UUID, term: str) -> list[UUID]:

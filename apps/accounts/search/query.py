@@ -21,6 +21,7 @@ TERM_RE = re.compile(r"[^\W_]+(?:\.\d[^\W_]*)*")  # a version such as v2.31.0 is
 VERSION_RE = re.compile(r"v?(\d+\.\d.*)")
 REFERENCE_RE = re.compile(r"(inc|rb|cr|)(\d{1,9})", re.ASCII)  # applied to the normalised query
 EMBEDDED_REFERENCE_RE = re.compile(r"(?<![\w-])(?:(inc|rb|cr)[-\u2010-\u2015 #]{0,2}|#)([0-9]{1,9})(?!\w|\.\d)")
+REFERENCE_SEPARATOR_RE = re.compile(r"[-#\u2010\u2012\u2013]")  # `normalise_search_text` removes these from documents
 
 
 class ContainsAll(Func):
@@ -43,12 +44,13 @@ class QualifiedReference:
     """A query such as “INC-7 orders”, split into the reference and the other words."""
 
     reference: Reference
+    spelling: str  # the reference as typed, folded
     remainder: SearchQuery
 
     @property
     def terms(self) -> tuple[str, ...]:
         """The terms of the query, with the reference as a single one."""
-        return (f"{self.reference.prefix}{self.reference.number}", *self.remainder.terms)
+        return (REFERENCE_SEPARATOR_RE.sub("", self.spelling), *self.remainder.terms)
 
 
 @dataclass(frozen=True)
@@ -87,7 +89,8 @@ class SearchQuery:
             return None
         prefix, number = match.groups(default="")
         remainder = EMBEDDED_REFERENCE_RE.sub(" ", folded_text, count=1)
-        return QualifiedReference(Reference(prefix, int(number)), SearchQuery(remainder, split_terms(remainder)))
+        reference = Reference(prefix, int(number))
+        return QualifiedReference(reference, match.group(), SearchQuery(remainder, split_terms(remainder)))
 
     def matches_text(self, text: str) -> bool:
         """Return whether `text` contains every term."""

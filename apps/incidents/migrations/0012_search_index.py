@@ -24,8 +24,15 @@ RETURN translate(fold_search_text(content), U&'-_/#\2010\2012\2013', '');
 -- Without punctuation, the parser indexes the words of paths, host names and tags separately.
 CREATE FUNCTION build_search_vector(content text) RETURNS tsvector IMMUTABLE PARALLEL SAFE LANGUAGE sql
 RETURN strip(to_tsvector('english', regexp_replace(fold_search_text(content), '[^[:alnum:]]+', ' ', 'g')));
+
+-- The substrings of one and two characters, which a trigram index cannot find.
+CREATE FUNCTION list_short_substrings(content text) RETURNS text[] IMMUTABLE PARALLEL SAFE LANGUAGE sql COST 1000
+RETURN string_to_array(content, NULL) || ARRAY(
+  SELECT head || tail
+  FROM unnest(string_to_array(content, NULL), string_to_array(substr(content, 2), NULL)) pairs (head, tail)
+  WHERE head <> ' ' AND tail <> ' ');
 """
-DROP_FUNCTIONS_SQL = "DROP FUNCTION build_search_vector, normalise_search_text, fold_search_text"
+DROP_FUNCTIONS_SQL = "DROP FUNCTION list_short_substrings, build_search_vector, normalise_search_text, fold_search_text"
 KINDS = [
     ("title", "Title"),
     ("summary", "Summary"),
@@ -65,6 +72,11 @@ class Migration(migrations.Migration):
                 GinIndex(fields=["vector"], name="search_words", fastupdate=False),
                 GinIndex(
                     fields=["normalised_text"], opclasses=["gin_trgm_ops"], name="search_trigrams", fastupdate=False
+                ),
+                GinIndex(
+                    models.Func("normalised_text", function="list_short_substrings"),
+                    name="search_short_substrings",
+                    fastupdate=False,
                 ),
                 GinIndex(fields=["vector"], name="search_title_words", condition=IS_TITLE, fastupdate=False),
                 GinIndex(

@@ -79,11 +79,13 @@ BULK_STATEMENTS = [
     "SELECT backfill_search_documents()",
     """CREATE INDEX IF NOT EXISTS approval_title_trigrams ON approvals_question
        USING gin (fold_search_text(title) gin_trgm_ops) WITH (fastupdate = off)""",
+    """CREATE INDEX IF NOT EXISTS approval_title_short_substrings ON approvals_question
+       USING gin (list_short_substrings(fold_search_text(title))) WITH (fastupdate = off)""",
     """CREATE INDEX IF NOT EXISTS deployment_version_trigrams ON deployments_deployment
        USING gin (fold_search_text(version) gin_trgm_ops) WITH (fastupdate = off)""",
 ]
 # client_min_messages hides the notice that a term is a stop word. Without enable_seqscan = off, the LIMIT would make
-# the planner scan a table in the hope of early matches.
+# the planner scan a table in the hope of early matches. A custom plan reduces each CASE to one indexable condition.
 LOOKUPS_SQL = """
 CREATE OR REPLACE FUNCTION count_search_terms(terms text[], texts text[], vectors tsvector[]) RETURNS integer
 STABLE LANGUAGE plpgsql SET client_min_messages = warning AS $$
@@ -125,12 +127,8 @@ BEGIN
     UNION ALL
     SELECT survivor_id FROM incidents_searchdocument
       WHERE (organisation_id = organisation) IS TRUE AND (kind = 'title' OR NOT titles_only)
-        AND length(term) >= 3 AND (normalised_text LIKE pattern OR vector @@ stem)
-    UNION ALL
-    -- A shorter term has no trigram, and reading the table is faster than reading the whole index.
-    SELECT survivor_id FROM incidents_searchdocument
-      WHERE organisation_id = organisation AND (kind = 'title' OR NOT titles_only)
-        AND length(term) < 3 AND (strpos(normalised_text, term) > 0 OR vector @@ stem)
+        AND (CASE WHEN length(term) >= 3 THEN normalised_text LIKE pattern
+                  ELSE list_short_substrings(normalised_text) @> ARRAY[term] END OR vector @@ stem)
     LIMIT max_hits;
 END $$;
 
@@ -144,22 +142,28 @@ $$;
 
 CREATE OR REPLACE FUNCTION find_rollback_candidates(organisation uuid, term text, max_hits integer)
 RETURNS SETOF uuid STABLE LANGUAGE plpgsql SECURITY DEFINER SET search_path = public, pg_temp
-SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET plan_cache_mode = force_custom_plan AS $$
 DECLARE
   pattern text := '%' || term || '%';
 BEGIN
   IF NOT is_tenant_accessible(organisation) THEN RETURN; END IF;
-  -- The disabled join methods would read every rollback. Nested loops stop at the limit.
+  -- A nested loop stops at the limit. A hash join reads every rollback, which pays off only without a limit.
+  IF max_hits IS NULL THEN PERFORM set_config('enable_hashjoin', 'on', true); END IF;
   RETURN QUERY
     WITH requests AS MATERIALIZED (
       SELECT id FROM approvals_question
-      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(title) LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE
+        AND CASE WHEN length(term) >= 3 THEN fold_search_text(title) LIKE pattern
+                 ELSE list_short_substrings(fold_search_text(title)) @> ARRAY[term] END
     ), incidents AS MATERIALIZED (
       SELECT incident_id AS id FROM incidents_searchdocument
-      WHERE (organisation_id = organisation) IS TRUE AND kind = 'title' AND normalised_text LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE AND kind = 'title'
+        AND CASE WHEN length(term) >= 3 THEN normalised_text LIKE pattern
+                 ELSE list_short_substrings(normalised_text) @> ARRAY[term] END
     ), releases AS MATERIALIZED (
       SELECT id FROM deployments_deployment
-      WHERE (organisation_id = organisation) IS TRUE AND fold_search_text(version) LIKE pattern
+      WHERE (organisation_id = organisation) IS TRUE AND length(term) >= 3 AND fold_search_text(version) LIKE pattern
     )
     SELECT run.id FROM incidents JOIN rollbacks_rollback run ON run.incident_id = incidents.id
     UNION ALL
@@ -172,9 +176,12 @@ BEGIN
       WHERE target_id = ANY (ARRAY(SELECT id FROM releases)) OR previous_id = ANY (ARRAY(SELECT id FROM releases))
     LIMIT max_hits;
 END $$;
+
+-- Otherwise any role that can connect could test for text. `grant_privileges` grants them to the application.
+REVOKE EXECUTE ON FUNCTION find_incident_candidates, find_rollback_candidates FROM PUBLIC;
 """
 REVERSE_SQL = """
-DROP INDEX approval_title_trigrams, deployment_version_trigrams;
+DROP INDEX approval_title_trigrams, approval_title_short_substrings, deployment_version_trigrams;
 DROP FUNCTION IF EXISTS find_rollback_candidates, find_incident_candidates, is_tenant_accessible, count_search_terms,
   backfill_search_documents, move_search_documents, refresh_search_documents, list_search_sources,
   intersect_incident_candidates CASCADE;

@@ -7,12 +7,12 @@ from math import ceil
 
 from django.apps import apps
 from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import Func, IntegerField, OuterRef, Q, QuerySet, Subquery, TextField, UUIDField, Value
+from django.db.models import Func, IntegerField, OuterRef, Q, QuerySet, TextField, UUIDField, Value
 from django.db.models.functions import Coalesce
 from django.db.models.lookups import GreaterThanOrEqual
 
 from apps.accounts.actors import Principal
-from apps.accounts.search.candidates import IndexLookup, build_candidate_filter
+from apps.accounts.search.candidates import MAX_INTERSECTED_TERMS, IndexLookup, build_candidate_filter, match_recent
 from apps.accounts.search.query import SearchQuery
 from apps.accounts.visibility import Visibility, filter_by_visibility, filter_visible_to, get_internal_visibility
 from apps.deployments.models import Service
@@ -23,8 +23,6 @@ EXTERNAL_KINDS = (DocumentKind.TITLE, DocumentKind.EXTERNAL_UPDATE)
 MIN_PASTED_TERMS = 6
 MIN_PASTED_WORDS = 3
 MIN_PARTIAL_MATCH_SHARE = 2 / 3
-RECENT_INCIDENTS = 50
-MAX_INTERSECTED_TERMS = 3
 
 
 class TermCount(Func):
@@ -104,18 +102,13 @@ def match_terms(
 
 
 def _narrow_by_common_terms(viewer: Principal, terms: Sequence[str], *, max_missing: int, titles_only: bool) -> Q:
-    """Keep the recent incidents, and the older ones that the indexes list for the longest terms.
-
-    Postgres evaluates the intersection lazily, so it costs nothing if the recent incidents fill the page.
-    """
-    newest_first = Incident.objects.filter(organisation_id=viewer.organisation_id).order_by("-declared_at")
-    cutoff = Subquery(newest_first.values("declared_at")[RECENT_INCIDENTS : RECENT_INCIDENTS + 1])
+    """Keep the recent incidents, and the older ones that the indexes list for the longest terms."""
     longest_terms = sorted(terms, key=len, reverse=True)[: max_missing + MAX_INTERSECTED_TERMS]
     min_count = len(longest_terms) - max_missing
     candidate_ids = CandidateIntersection(
         Value(viewer.organisation_id), Value(longest_terms), Value(min_count), Value(titles_only)
     )
-    return Q(declared_at__gt=cutoff) | Q(pk__in=candidate_ids)
+    return match_recent(Incident, viewer.organisation_id, "declared_at") | Q(pk__in=candidate_ids)
 
 
 def count_terms(viewer: Principal, terms: Sequence[str], *, titles_only: bool = False) -> TermCount:
@@ -148,7 +141,7 @@ def get_readable_documents(viewer: Principal) -> QuerySet[SearchDocument]:
 
 
 def _match_partly_hidden(visibility: Visibility) -> Q:
-    """Match the documents of incidents with a hidden duplicate, environment or run, like `scope.require_full_view`."""
+    """Match the documents of incidents with a hidden duplicate, environment or run, like `require_full_history`."""
     duplicates = Incident.objects.exclude(merged_into=None)
     hidden_duplicates = duplicates.exclude(pk__in=filter_by_visibility(duplicates, visibility).values("pk"))
     condition = Q(survivor__in=hidden_duplicates.values("merged_into"))

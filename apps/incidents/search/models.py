@@ -41,6 +41,11 @@ class SearchDocument(OrganisationRow):
         indexes = [
             GinIndex(fields=["vector"], name="search_words", fastupdate=False),
             GinIndex(fields=["normalised_text"], opclasses=["gin_trgm_ops"], name="search_trigrams", fastupdate=False),
+            GinIndex(
+                Func("normalised_text", function="list_short_substrings"),
+                name="search_short_substrings",
+                fastupdate=False,
+            ),
             GinIndex(fields=["vector"], name="search_title_words", condition=Q(kind="title"), fastupdate=False),
             GinIndex(
                 fields=["normalised_text"],

@@ -36,6 +36,7 @@ def find_similar_incidents(incident: Incident, viewer: Principal) -> list[Incide
     """Return the best matches to which the viewer has internal access. The caller checks access to `incident`."""
     past_incidents = filter_by_visibility(Incident.objects.visible_to(viewer), get_internal_visibility(viewer))
     past_incidents = past_incidents.unmerged().filter(state=IncidentState.RESOLVED).exclude(pk=incident.pk)
+    past_incidents = past_incidents.filter(drill=None)  # a drill's rollback fixed nothing
     title_keywords = _extract_keywords(incident.title, incident)
     # The summary of a detected incident is generated, so it resembles that of every other one.
     summary_keywords = [] if incident.detected else _extract_keywords(incident.summary, incident)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from apps.accounts.actors import Principal
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.incidents import events
-from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.duplicates import build_incident_filter, list_duplicates
 from apps.incidents.models import Incident
 from apps.incidents.search.matching import get_readable_documents
 from apps.incidents.search.models import DocumentKind
@@ -17,6 +17,7 @@ from apps.postmortems.states import PostmortemState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.models import Event
 
 
 @dataclass(frozen=True)
@@ -44,7 +45,7 @@ def list_similar_incidents(incident: Incident, viewer: Principal) -> list[Simila
         SimilarIncident(
             incident=match,
             rollbacks=_list_successful_rollbacks(match, viewer),
-            resolution_note=_get_resolution_note(match),
+            resolution_note=_get_resolution_note(match, viewer),
             root_cause=_get_root_cause(match, viewer),
         )
         for match in find_similar_incidents(incident, viewer)
@@ -56,19 +57,35 @@ def _list_successful_rollbacks(incident: Incident, viewer: Principal) -> list[Ro
     visibility = get_internal_visibility(viewer)
     runs = Rollback.objects.filter(build_incident_filter(incident.pk, visibility=visibility))
     runs = runs.filter(state=RollbackState.SUCCEEDED, is_unattended_drill=False)
-    reopening = incident.events.filter(kind=events.REOPENED.name).order_by("seq").last()
+    reopening = _find_last_reopening(incident)
     if reopening:
         runs = runs.filter(finished_at__gt=reopening.occurred_at)
     runs = filter_by_visibility(runs, visibility)
     return list(runs.select_related("approval_request").order_by("finished_at"))
 
 
-def _get_resolution_note(incident: Incident) -> str:
-    """Return the note that was recorded in the transaction of the latest resolution, or ""."""
+def _find_last_reopening(*incidents: Incident) -> Event | None:
+    return Event.objects.filter(incident__in=incidents, kind=events.REOPENED.name).order_by("seq").last()
+
+
+def _get_resolution_note(incident: Incident, viewer: Principal) -> str:
+    """Return the incident's resolution note, or else that of a duplicate, unless a reopening followed it."""
+    duplicates = list_duplicates(incident.pk, get_internal_visibility(viewer))
+    for source in (incident, *reversed(duplicates)):
+        note_event = _find_resolution_note_event(source)
+        if note_event is None:
+            continue
+        reopening = _find_last_reopening(incident, source)
+        if reopening is None or reopening.seq < note_event.seq:
+            return events.NoteDetails.parse(note_event.details).note
+    return ""
+
+
+def _find_resolution_note_event(incident: Incident) -> Event | None:
+    """Return the note that was recorded in the transaction of the latest resolution."""
     own_events = incident.events.filter(subject_kind=get_subject_kind(Incident)).order_by("-seq")
     resolution = own_events.filter(kind=events.RESOLVED.name).values("transaction")[:1]
-    note_event = own_events.filter(kind=events.NOTE_ADDED.name, transaction__in=resolution).first()
-    return events.NoteDetails.parse(note_event.details).note if note_event else ""
+    return own_events.filter(kind=events.NOTE_ADDED.name, transaction__in=resolution).first()
 
 
 def _get_root_cause(incident: Incident, viewer: Principal) -> RootCause | None:
