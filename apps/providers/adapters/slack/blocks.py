@@ -44,6 +44,8 @@ RICH_MESSAGE_PARAMETERS = (
 )
 _SLACK_LINK_RE = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
 _BARE_MENTION_RE = re.compile(r"(?<![A-Za-z0-9<])@")  # not an email address or <@U123>
+_URL_RE = re.compile(r"https?://(?:&amp;|[^\s&<>`“”])+")  # in escaped text
+_TRAILING_PUNCTUATION = ".,:;!?'\"*…"
 
 
 def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
@@ -67,14 +69,44 @@ def escape_text(text: str) -> str:
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def build_markdown(escaped_text: str) -> MarkdownTextObject:
+def build_markdown(escaped_text: str, max_length: int = MAX_SECTION_LENGTH) -> MarkdownTextObject:
     """Return a text object in which a bare “@here” or “@group” notifies no one.
 
-    Slack parses those in blocks unless `verbatim` is set. That also stops it linking URLs, so it is set only if needed.
+    Slack parses those in blocks unless `verbatim` is set. It then honours only explicit markup, such as the output of
+    `format_mentions`, so URLs need markup too.
     """
     if _BARE_MENTION_RE.search(escaped_text):
-        return MarkdownTextObject(text=escaped_text, verbatim=True)
+        return MarkdownTextObject(text=_link_urls(escaped_text, max_length), verbatim=True)
     return MarkdownTextObject(text=escaped_text)
+
+
+def _link_urls(escaped_text: str, max_length: int) -> str:
+    """Add link markup to each URL for which there is room, last first."""
+    matches = list(_URL_RE.finditer(escaped_text))
+    text = escaped_text
+    for match in reversed(matches):
+        url = _strip_trailing_punctuation(match[0])
+        target = url.replace("|", "%7C")  # a pipe would start a label that disguises the link
+        start = match.start()
+        end = start + len(url)
+        link = f"<{target}>"
+        if len(text) - len(url) + len(link) <= max_length:
+            text = text[:start] + link + text[end:]
+    return text
+
+
+def _strip_trailing_punctuation(url: str) -> str:
+    """Remove the punctuation that belongs to the sentence around an escaped URL."""
+    unmatched_count = url.count(")") - url.count("(")
+    end = len(url)
+    while end and not url.endswith("&amp;", 0, end):
+        character = url[end - 1]
+        if character == ")" and unmatched_count > 0:
+            unmatched_count -= 1
+        elif character not in _TRAILING_PUNCTUATION:
+            break
+        end -= 1
+    return url[:end]
 
 
 def format_fact(text: str) -> str:
@@ -95,7 +127,9 @@ def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, object]]:
         message_blocks.append(SectionBlock(text=build_markdown(mentions)))
     message_blocks.append(SectionBlock(text=build_markdown(escape_text(parameters["text"]))))
     if facts:
-        message_blocks.append(SectionBlock(fields=[build_markdown(format_fact(fact)) for fact in facts]))
+        message_blocks.append(
+            SectionBlock(fields=[build_markdown(format_fact(fact), MAX_FACT_LENGTH) for fact in facts])
+        )
     if link:
         message_blocks.append(
             ActionsBlock(elements=[LinkButtonElement(text=OPEN_BUTTON_LABEL, url=link, action_id="open")])
