@@ -30,3 +30,4 @@ UNLINKED = register_event_kind("playbook.unlinked", "{actor} unlinked {playbook}
 FILE_DELETED = register_event_kind(
     "playbook.file_deleted", "{actor} pushed commit {commit}, in which {path} no longer defines {playbook}."
 )
+FILE_RESTORED = register_event_kind("playbook.file_restored", "{actor} restored {playbook} by pushing {path}.")

@@ -72,7 +72,7 @@ class PlaybookPush(PlaybookFileSet):
     deleted: list[str] = Field(
         default_factory=list,
         max_length=MAX_FILES,
-        description="The slugs of the playbooks whose files `commit` no longer has. They are marked, not retired.",
+        description="With `publish`: the slugs of the playbooks to mark as deleted, as `commit` lacks their files.",
     )
 
 
@@ -136,6 +136,8 @@ def unlink_playbook(request: Request, slug: str) -> PlaybookResponse:
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     person = rest_api.require_person(request)
     playbook = rest_api.get_or_404(Playbook.objects.all(), request, slug=slug)
+    if playbook.file_deleted_at:
+        rest_api.require_scope(request, rest_api.ADMIN)
     return PlaybookResponse.from_model(sources.unlink(playbook, by=person))
 
 

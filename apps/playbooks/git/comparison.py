@@ -175,7 +175,9 @@ def _needs_link(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if not sources.is_same_text(source.content, file.content):
         return True  # the file has caught up with an edit made in the portal
-    return deletions.is_restored(playbook, file, checkout) or _has_new_location(source, file, checkout)
+    if checkout.commit != source.commit and deletions.is_restored(playbook, file, checkout):
+        return True
+    return _has_new_location(source, file, checkout)
 
 
 def _has_new_location(source: GitSource, file: PlaybookFile, checkout: Checkout) -> bool:

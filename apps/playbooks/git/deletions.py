@@ -30,6 +30,13 @@ def mark_deleted(slugs: Collection[str], checkout: Checkout, *, by: Person) -> N
         record_event(events.FILE_DELETED, playbook, by=by, playbook=playbook.name, path=source.path, commit=commit)
 
 
+def mark_restored(playbook: Playbook, file: PlaybookFile, *, by: Person) -> None:
+    """Clear the mark of a locked playbook."""
+    playbook.file_deleted_at = None
+    playbook.save(update_fields=["file_deleted_at"])
+    record_event(events.FILE_RESTORED, playbook, by=by, playbook=playbook.name, path=file.path)
+
+
 def is_restored(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> bool:
     """Return True if the playbook's deleted file was committed again. Repeating an old CI job does not count."""
     source = sources.find_source(playbook)
@@ -37,6 +44,8 @@ def is_restored(playbook: Playbook, file: PlaybookFile, checkout: Checkout) -> b
         return False
     if checkout.committed_at and checkout.committed_at < playbook.file_deleted_at:
         return False
+    if checkout.committed_at and checkout.commit == source.commit:  # it may have been pushed as a draft first
+        return checkout.committed_at > playbook.file_deleted_at
     return _follows_last_push(source, checkout)
 
 

@@ -27,10 +27,10 @@ SAME_PUSH_REASON = "Resolved by another playbook that was submitted in the same 
 
 @dataclass(frozen=True)
 class PushOptions:
-    """`force` overrides conflicts, and `deleted_slugs` name the playbooks whose files the commit no longer has.
+    """`force` overrides conflicts. The remaining options are used only with `publish`.
 
-    The remaining options are used only with `publish`. `draft_slugs` name the playbooks to publish although
-    their draft was not written in the pushed file.
+    `draft_slugs` name the playbooks to publish although their draft was not written in the pushed file.
+    `deleted_slugs` name the playbooks whose files the commit no longer has.
     """
 
     publish: bool = False
@@ -67,9 +67,13 @@ def push_files(
     pending = [
         comparison
         for comparison in comparisons
-        if comparison.status != FileStatus.UNCHANGED or _needs_publication(comparison, options)
+        if comparison.status != FileStatus.UNCHANGED
+        or _needs_publication(comparison, options)
+        or _restores_file(comparison, checkout, options)
     ]
-    deleted_slugs = options.deleted_slugs.difference(comparison.slug for comparison in comparisons)
+    # A deletion changes what the next rollback does, so a push that only saves drafts must not record one.
+    reported_slugs = options.deleted_slugs if options.publish else frozenset()
+    deleted_slugs = reported_slugs.difference(comparison.slug for comparison in comparisons)
 
     # Lock late and only what changes, because a finishing run also updates its playbook's row.
     _lock_playbooks(pending, deleted_slugs, by)
@@ -77,6 +81,8 @@ def push_files(
     _validate(comparisons, options)
 
     for comparison in pending:
+        if comparison.playbook and _restores_file(comparison, checkout, options):
+            deletions.mark_restored(comparison.playbook, comparison.file, by=by)
         if comparison.playbook and comparison.status != FileStatus.UNCHANGED:
             _save(comparison, comparison.playbook, checkout, by)
     for comparison in pending:
@@ -85,6 +91,14 @@ def push_files(
             _report_publication(comparison, revision)
     deletions.mark_deleted(deleted_slugs, checkout, by=by)
     return comparisons
+
+
+def _restores_file(comparison: Comparison, checkout: Checkout, options: PushOptions) -> bool:
+    playbook = comparison.playbook
+    if not options.publish or playbook is None or playbook.file_deleted_at is None:
+        return False
+    overrides_conflict = comparison.conflict is not None
+    return overrides_conflict or deletions.is_restored(playbook, comparison.file, checkout)
 
 
 def _report_publication(comparison: Comparison, revision: Revision) -> None:
@@ -195,10 +209,6 @@ def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Pe
         revision = _save_draft(comparison, playbook, by)
     else:
         revision = previous
-    is_forced = comparison.conflict is not None
-    if is_forced or deletions.is_restored(playbook, comparison.file, checkout):
-        playbook.file_deleted_at = None
-        playbook.save(update_fields=["file_deleted_at"])
     source = _store_source(playbook, revision, comparison.file, checkout, by)
     comparison.latest = revision
 

@@ -87,6 +87,8 @@ def unlink(playbook: Playbook, *, by: Person) -> Playbook:
     """Stop managing the playbook in Git. Its revisions are kept. Raises `ForbiddenError` or `ApplicationError`."""
     permissions.may_edit(by, playbook).raise_if_denied()
     playbook = lifecycle.lock_playbook(playbook)
+    if playbook.file_deleted_at:  # clearing the mark resumes automatic starts
+        permissions.may_publish(by, playbook).raise_if_denied()
     source = GitSource.objects.filter(playbook=playbook).first()
     if source is None:
         raise ApplicationError(f"{playbook.name} is not managed in Git. Nothing was changed.", code="not_linked")

@@ -91,7 +91,8 @@ def push(portal: PortalClient, args: Namespace) -> Report:
             entries = _compare(portal, file_set)
             return _report_rejection(file_set, problem, entries)
         request = file_set.build_request() | options
-        if deleted_slugs := file_set.list_deleted_slugs():
+        deleted_slugs = file_set.list_deleted_slugs() if args.publish else []
+        if deleted_slugs:
             request["deleted"] = deleted_slugs
         try:
             response = portal.post("/playbook-files/pushes", request)
