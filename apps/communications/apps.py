@@ -21,7 +21,7 @@ class CommunicationsConfig(AppConfig):
         self._register_status_page_tasks()
         self._register_page_hooks()
         self._register_erasure_hooks()
-        self._register_archive_blockers()
+        self._register_removal_handlers()
 
     def _register_approval_hooks(self) -> None:
         """Register the handlers for decided approval requests."""
@@ -252,11 +252,18 @@ class CommunicationsConfig(AppConfig):
         register_follow_up_source(posting.iter_commitments)
         register_follow_up_source(playbook_messages.iter_commitments)
 
-    def _register_archive_blockers(self) -> None:
-        from apps.communications.maintenance import archive_blockers
-        from apps.deployments.archiving import register_archive_blocker
+    def _register_removal_handlers(self) -> None:
+        from apps.communications import removed_references
+        from apps.core.periodic_tasks import register_periodic_task
+        from apps.timeline.audit_log import event_recorded
 
-        register_archive_blocker(archive_blockers.list_unfinished_maintenance)
+        event_recorded.connect(removed_references.on_event_recorded, dispatch_uid="communications.removed_references")
+        register_periodic_task(
+            "unset removed status page connections",
+            removed_references.unset_removed_connections,
+            interval_seconds=60,
+            due=[removed_references.get_pages_with_removed_connection],
+        )
 
     def _register_erasure_hooks(self) -> None:
         """Register what to remove when a person is erased or their credentials are revoked."""

@@ -22,6 +22,9 @@ LINK_REVOKED = register_event_kind("link.revoked", "{actor} revoked a share link
 PAGE_OPENED = register_event_kind("status_page.opened", "{actor} published the status page. Components: {parts}")
 PAGE_CLOSED = register_event_kind("status_page.closed", "{actor} unpublished the status page")
 PAGE_CHANGED = register_event_kind("status_page.changed", "{actor} updated the status page. Components: {parts}")
+SUBSCRIBER_EMAILS_DISABLED = register_event_kind(
+    "status_page.emails_disabled", "Subscriber emails were turned off, because their connection was removed"
+)
 LOGO_CHANGED = register_event_kind("status_page.logo_changed", "{actor} uploaded a status page logo")
 LOGO_REMOVED = register_event_kind("status_page.logo_removed", "{actor} removed the status page logo")
 ROUTE_CREATED = register_event_kind(

@@ -43,7 +43,7 @@ def register_archive_blocker(source: BlockerSource) -> None:
 
 
 def list_blockers(environments: Sequence[Environment]) -> list[ArchiveBlocker]:
-    """Return the open incidents, and the unfinished runs and maintenance, in the environments."""
+    """Return the open incidents and unfinished runs in the environments."""
     return [blocker for source in _blocker_sources for blocker in source(environments)]
 
 
@@ -119,7 +119,7 @@ def _require_archivable(subject: Service | Environment, environments: Sequence[E
         summary = ", ".join(f"{blocker.reference} {blocker.state}" for blocker in blockers[:MAX_NAMED_BLOCKERS])
         raise ApplicationError(
             f"{subject} cannot be archived while {summary}. Nothing was changed. Resolve its incidents, and finish or "
-            "cancel its rollbacks and maintenance first.",
+            "cancel its rollbacks first.",
             code="in_use",
             blockers=[blocker.reference for blocker in blockers],
         )

@@ -45,7 +45,7 @@ def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> rest
     """Oldest first, including completed and cancelled maintenance."""
     may_in_any_scope(request.actor, COMMUNICATE).raise_if_denied()
     announcements = Maintenance.objects.filter(organisation=request.organisation).prefetch_related(
-        "components__component"
+        "components__component__environment"
     )
     return rest_api.paginate(request, announcements, order="id", render=MaintenanceResponse.from_model)
 

@@ -25,7 +25,7 @@ from apps.communications.models import (
     Subscription,
     Update,
 )
-from apps.communications.notifications.route_warnings import get_route_warning
+from apps.communications.removed_references import get_maintenance_warning, get_route_warning
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.status_page.logo import get_logo_path
 from apps.incidents.models import Incident
@@ -213,6 +213,7 @@ class MaintenanceResponse(ResponseSchema):
         description="Names of the affected status page components"
     )
     window: UUID | None = Field(description="ID of the release window that it was created from")
+    warning: str = Field(description="Set if it has not ended, and a component is archived or none is left")
     cancelled_at: PreciseTimestamp | None
     html_url: str
 
@@ -228,6 +229,7 @@ class MaintenanceResponse(ResponseSchema):
             ends_at=maintenance.ends_at,
             components=[affected.component.name for affected in maintenance.components.all()],
             window=maintenance.window_id,
+            warning=get_maintenance_warning(maintenance),
             cancelled_at=maintenance.cancelled_at,
             html_url=f"{page_url}#maintenance-{maintenance.pk}",
         )

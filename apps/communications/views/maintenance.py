@@ -5,6 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
+from django.db.models import prefetch_related_objects
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.utils import timezone
@@ -39,9 +40,11 @@ def maintenance_list(request: Request) -> HttpResponse:
         except ApplicationError as error:
             add_form_error(form, error)
     now = timezone.now()
+    calendar = get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD)
+    prefetch_related_objects([*calendar.in_progress, *calendar.upcoming], "components__component__environment")
     context = {
         "form": form,
-        "calendar": get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD),
+        "calendar": calendar,
         "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
     }
     return render(request, "communications/maintenance.html", context, status=422 if form.errors else 200)

@@ -11,7 +11,6 @@ from datetime import date
 from typing import Any, NoReturn
 from uuid import UUID
 
-from django.apps import apps
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
@@ -225,7 +224,7 @@ def mark_runner_replaced(runner: Runner, *, by: Actor) -> None:
 def remove(connection: Connection, *, by: Principal) -> None:
     """Soft-delete the connection and erase its credentials. The history of what it sent is kept.
 
-    Raises ForbiddenError, or ApplicationError while an environment, a rule or the status page uses it.
+    Raises ForbiddenError, or ApplicationError while an environment uses it.
     """
     with track_change(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
@@ -235,12 +234,6 @@ def remove(connection: Connection, *, by: Principal) -> None:
             raise ApplicationError(
                 f"{usage.environment} uses “{connection.name}” as its {usage.role} connection. Assign a "
                 "different connection first. Nothing was changed.",
-                code="in_use",
-            )
-        if dependents := _list_dependents(connection):
-            raise ApplicationError(
-                f"“{connection.name}” is used by {' and '.join(dependents)}. Nothing was changed. Remove it "
-                "there first.",
                 code="in_use",
             )
         record_event(events.REMOVED, connection, by=by, name=connection.name)
@@ -253,23 +246,6 @@ def remove(connection: Connection, *, by: Principal) -> None:
         connection.credentials_destination = None
         connection.version += 1
         connection.save()
-
-
-def _list_dependents(connection: Connection) -> list[str]:
-    """Name the settings that would stop working without the connection."""
-    # These models belong to higher apps and have no reverse accessors.
-    routes = apps.get_model("communications", "Route").objects
-    alert_rules = apps.get_model("detection", "AlertRule").objects
-    status_pages = apps.get_model("communications", "StatusPage").objects
-    dependents = []
-    if routes.filter(connection=connection, retired_at=None).exists():
-        dependents.append("a notification rule")
-    # An archived environment's rules are hidden, so no one could delete them.
-    if alert_rules.filter(connection=connection, retired_at=None, environment__archived_at=None).exists():
-        dependents.append("an alert rule")
-    if status_pages.filter(mail=connection).exists():
-        dependents.append("the status page's email subscriptions")
-    return dependents
 
 
 def _save_change(connection: Connection, by: Actor, changes: str, *, is_retargeted: bool) -> None:
