@@ -140,10 +140,10 @@ def find_current(watch: Watch) -> PreApproval | None:
 
 
 def find_current_by_watch(watches: Sequence[Watch]) -> dict[UUID | None, PreApproval]:
-    """Return pending or active pre-approvals by watch id, with their votes prefetched. Two queries."""
+    """Return pending or active pre-approvals by watch id, with their requesters and votes prefetched."""
     current = PreApproval.objects.filter(watch__in=watches, ended_at=None)
-    current = current.select_related("approval_request__requester", "revision").prefetch_related(
-        "approval_request__votes__person"
+    current = current.select_related("approval_request", "revision").prefetch_related(
+        "approval_request__requester", "approval_request__votes__person"
     )
     return {pre_approval.watch_id: pre_approval for pre_approval in current}
 
@@ -155,7 +155,8 @@ def find_in_force(watch: Watch) -> PreApproval | None:
         return None
     if pre_approval.until <= database_now():
         return None
-    if not pre_approval.approval_request.requester.active:  # nothing can be proposed on their behalf
+    requester = pre_approval.approval_request.requester
+    if not may(requester, PROPOSE, watch.environment):  # nothing can be proposed on their behalf
         return None
     return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
 

@@ -45,10 +45,8 @@ class MonitorTrigger(ResponseSchema):
 class MonitorPreApproval(ResponseSchema):
     """Advance approval for a monitor to start a rollback automatically."""
 
-    state: str = Field(
-        description="`asked` (pending), `armed` (active), `suspended` (see the monitor's `warning`), "
-        "`over` (expired or outdated), or empty (void)"
-    )
+    state: str = Field(description="`asked` (pending), `armed` (active), `over` (expired or outdated), or empty (void)")
+    is_suspended: bool = Field(description="Whether it is `armed` but starts nothing. The monitor's `warning` says why")
     approval_request: Annotated[UUID, Formerly("question")] = Field(description="ID of the approval request")
     revision: int = Field(description="Number of the pre-approved playbook revision")
     approved_by: Annotated[str, Formerly("agreed_by")] = Field(description="The approvers' names")
@@ -63,6 +61,7 @@ class MonitorPreApproval(ResponseSchema):
             return None
         return cls(
             state=summary.state,
+            is_suspended=summary.is_suspended,
             approval_request=pre_approval.approval_request_id,
             revision=pre_approval.revision.number,
             approved_by=summary.approver_names,
@@ -85,7 +84,7 @@ class MonitorResponse(ResponseSchema):
         description="When the triggers were last evaluated"
     )
     problem: str = Field(description="Why the last proposal failed")
-    warning: str = Field(description="Set if it depends on a retired or deleted playbook, or on a deactivated user")
+    warning: str = Field(description="Set if its playbook is retired or deleted, or a user it needs has lost access")
     triggers: list[MonitorTrigger]
     pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
 
@@ -112,6 +111,7 @@ class AlertRuleResponse(ResponseSchema):
 
     id: UUID
     connection: UUID | None = Field(description="Null if alerts from any source match")
+    is_connection_removed: bool = Field(description="If true, the rule matches no new alert")
     labels: dict[str, str]
     service: str = Field(description="Service slug")
     environment: str = Field(description="Environment name")
@@ -124,6 +124,7 @@ class AlertRuleResponse(ResponseSchema):
         return cls(
             id=rule.pk,
             connection=rule.connection_id,
+            is_connection_removed=bool(rule.connection and rule.connection.removed_at),
             labels=rule.labels,
             service=rule.environment.service.slug,
             environment=rule.environment.name,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
@@ -14,7 +14,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.accounts.visibility import filter_visible_to
-from apps.approvals.requests.pre_approvals import format_approver_names
+from apps.approvals.requests.pre_approvals import find_ineligible_approvers, format_approver_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
@@ -70,11 +70,12 @@ class WatchSummary:
     watch: Watch
     triggers: Sequence[TriggerSummary]
     pre_approval: PreApproval | None
-    state: str  # armed, asked, suspended, over, or "" if not requested
+    state: str  # armed, asked, over, or "" if not requested
     approver_names: str
     ineligible_reason: str
     permission: PermissionResult
     warning: str
+    is_suspended: bool  # armed, but unable to start a rollback
 
     @property
     def pk(self) -> UUID:
@@ -94,19 +95,25 @@ class WatchSummary:
 
 def get_visible_watches(person: Principal) -> QuerySet[Watch]:
     """Return the active watches visible to a person, ordered by playbook. Pass them to `summarise_watches`."""
-    related = ("playbook__published", "environment__service", "environment__organisation", "person")
+    related = ("playbook__published", "environment__service", "environment__organisation")
     watches = filter_visible_to(
         Watch.objects.filter(ended_at=None, environment__archived_at=None).select_related(*related), person
     )
-    return watches.order_by("playbook__name", "environment__service__name", "pk")
+    # Prefetching shares one instance of each owner, and with it their cached permissions.
+    return watches.prefetch_related("person").order_by("playbook__name", "environment__service__name", "pk")
 
 
 def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[WatchSummary]:
-    """Build the summaries of watches for `person`. Three queries, regardless of their number."""
+    """Build the summaries of watches for `person`. Queries grow only with the number of distinct users."""
     watch_list = list(watches)
     pre_approval_by_watch = pre_approvals.find_current_by_watch(watch_list)
     now = database_now()
-    return [_build_summary(watch, pre_approval_by_watch.get(watch.pk), person, now) for watch in watch_list]
+    request_ids = [pre_approval.approval_request_id for pre_approval in pre_approval_by_watch.values()]
+    ineligible_approvers = find_ineligible_approvers(request_ids)
+    return [
+        _build_summary(watch, pre_approval_by_watch.get(watch.pk), ineligible_approvers, person, now)
+        for watch in watch_list
+    ]
 
 
 def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
@@ -137,43 +144,58 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(watch: Watch, pre_approval: PreApproval | None, person: Principal, now: datetime) -> WatchSummary:
+def _build_summary(
+    watch: Watch,
+    pre_approval: PreApproval | None,
+    ineligible_approvers: Mapping[UUID, str],
+    person: Principal,
+    now: datetime,
+) -> WatchSummary:
     published = watch.playbook.published
     state = _get_pre_approval_state(watch, pre_approval, now)
-    active_pre_approval = pre_approval if state == "armed" else None
-    warning = _get_warning(watch, active_pre_approval)
+    is_armed = state == "armed"
+    start_blocker = _get_playbook_warning(watch)
+    if pre_approval and is_armed and not start_blocker:
+        start_blocker = _get_participant_warning(watch, pre_approval, ineligible_approvers)
+    warnings = (start_blocker, _get_owner_warning(watch))
     return WatchSummary(
         watch=watch,
         triggers=summarise_triggers(watch),
         pre_approval=pre_approval,
-        state="suspended" if active_pre_approval and warning else state,
-        warning=warning,
+        state=state,
+        is_suspended=is_armed and bool(start_blocker),
+        warning=" ".join(warning for warning in warnings if warning),
         approver_names=format_approver_names(pre_approval.approval_request) if pre_approval else "",
         ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",
         permission=may(person, PROPOSE, watch.environment),
     )
 
 
-def _get_warning(watch: Watch, active_pre_approval: PreApproval | None) -> str:
-    """Return how a removed playbook or user keeps the watch from working as configured, or ""."""
+def _get_playbook_warning(watch: Watch) -> str:
     if watch.playbook.retired_at:
         return "The playbook is retired, so its triggers are not monitored."
-    approval_request = active_pre_approval.approval_request if active_pre_approval else None
-    has_active_requester = approval_request is not None and approval_request.requester.active
-    if not watch.person.active and not has_active_requester:
-        return (
-            f"{watch.person.name} is deactivated, so no rollback can be proposed. Disable monitoring and enable it "
-            "again to take it over."
-        )
     if watch.playbook.file_deleted_at:
         return "The playbook was deleted in Git, so each rollback requires approval."
-    if approval_request is None:
-        return ""
-    approvers = [vote.person for vote in approval_request.votes.all() if vote.withdrawn_at is None]
-    for person in (approval_request.requester, *approvers):
-        if not person.active:
-            return f"{person.name} is deactivated. Revoke the pre-approval and request a new one."
     return ""
+
+
+def _get_participant_warning(watch: Watch, pre_approval: PreApproval, ineligible_approvers: Mapping[UUID, str]) -> str:
+    advice = "Revoke the pre-approval and request a new one."
+    requester = pre_approval.approval_request.requester
+    if not may(requester, PROPOSE, watch.environment):
+        return f"The requester, {requester.name_with_status}, can no longer propose rollbacks here. {advice}"
+    if approver_name := ineligible_approvers.get(pre_approval.approval_request_id):
+        return f"{approver_name} is no longer an eligible approver. {advice}"
+    return ""
+
+
+def _get_owner_warning(watch: Watch) -> str:
+    if may(watch.person, PROPOSE, watch.environment):
+        return ""
+    return (
+        f"Rollbacks can no longer be proposed on behalf of {watch.person.name_with_status}. Disable monitoring and "
+        "enable it again to take it over."
+    )
 
 
 def _get_pre_approval_state(watch: Watch, pre_approval: PreApproval | None, now: datetime) -> str:

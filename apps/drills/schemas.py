@@ -169,7 +169,7 @@ class DrillScheduleResponse(ResponseSchema):
 class DrillScheduleDetailResponse(DrillScheduleResponse):
     """A drill schedule, and whether it can start another drill."""
 
-    blocker: str | None = Field(description="Why its pre-approval can cover no further drill")
+    blocker: str | None = Field(description="Why its pre-approval cannot start a drill")
 
 
 def _get_schedule_state(schedule: DrillSchedule) -> ScheduleState:

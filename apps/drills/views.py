@@ -139,7 +139,7 @@ def _list_schedule_rows(person: Person, **filters: object) -> list[ScheduleRow]:
     return [
         ScheduleRow(
             schedule=schedule,
-            blocker=preconditions.get_pre_approval_blocker(schedule),
+            blocker=preconditions.get_schedule_blocker(schedule),
             may_revoke=bool(pre_approvals.may_end(person, schedule.environment)),
         )
         for schedule in visible.order_by("next_run_at")[:MAX_SCHEDULES]

@@ -25,7 +25,7 @@ class IncidentsConfig(AppConfig):
         from apps.incidents.search.results import search_incidents
 
         self._register_stream_topics()
-        self._register_deactivation_handlers()
+        self._register_commander_checks()
         register_search_source(ResultKind.INCIDENT, search_incidents, has_suggestions=True)
 
         register_archive_blocker(archive_blockers.list_open_incidents)
@@ -36,17 +36,17 @@ class IncidentsConfig(AppConfig):
         # Pages: an incident's follow-ups.
         commitments.register_follow_up_source(commitments.iter_acknowledgements)
 
-    def _register_deactivation_handlers(self) -> None:
+    def _register_commander_checks(self) -> None:
         from apps.core.periodic_tasks import register_periodic_task
-        from apps.incidents import deactivated_commanders
+        from apps.incidents import ineligible_commanders
         from apps.timeline.audit_log import event_recorded
 
-        event_recorded.connect(deactivated_commanders.on_event_recorded, dispatch_uid="incidents.commanders")
+        event_recorded.connect(ineligible_commanders.on_event_recorded, dispatch_uid="incidents.commanders")
         register_periodic_task(
-            "unassign deactivated commanders",
-            deactivated_commanders.unassign_all,
+            "unassign ineligible commanders",
+            ineligible_commanders.unassign_all,
             interval_seconds=60,
-            due=[deactivated_commanders.get_affected_incidents],
+            due=[ineligible_commanders.get_commanded_incidents],
         )
 
     def _register_stream_topics(self) -> None:

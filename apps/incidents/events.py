@@ -17,6 +17,9 @@ COMMANDER_UNASSIGNED = register_event_kind(
 COMMANDER_DEACTIVATED = register_event_kind(
     "incident.commander_deactivated", "{name} is no longer the commander, because they were deactivated"
 )
+COMMANDER_ACCESS_REVOKED = register_event_kind(
+    "incident.commander_access_revoked", "{name} is no longer the commander, because their roles no longer allow it"
+)
 ENVIRONMENT_ADDED = register_event_kind(
     "incident.environment_added", "{actor} added {environment} to the affected environments"
 )

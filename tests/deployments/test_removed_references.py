@@ -1,4 +1,4 @@
-"""Settings that depend on a connection, service or client either prevent its removal or show a warning."""
+"""Settings that depend on a connection, service or client are updated or flagged when it is removed."""
 
 from datetime import timedelta
 
@@ -6,13 +6,13 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.communications import removed_references
 from apps.communications.models import Component, Maintenance, Route, StatusPage
-from apps.core.exceptions import ApplicationError
 from apps.deployments import archiving
 from apps.detection.models import AlertRule
 from apps.incidents import terms
 from apps.providers.models import Connection
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.stage import environment
 from tests.playbooks.conftest import api_client_for, browser_for
@@ -31,19 +31,29 @@ def chat(environment, provider_simulators):
     return ConnectionFactory(organisation=environment.organisation, provider="slack", simulators=provider_simulators)
 
 
-@pytest.mark.parametrize("model", [Route, AlertRule, StatusPage])
-def test_connection_in_use_cannot_be_removed(environment, admin, chat, model):
-    fields_by_model = {
-        Route: {"connection": chat, "name": "Team", "audience": "internal"},
-        AlertRule: {"connection": chat, "environment": environment, "severity": "P1"},
-        StatusPage: {"mail": chat},
-    }
-    model.objects.create(organisation=admin.organisation, **fields_by_model[model])
+def test_alert_rule_warns_of_a_removed_connection(environment, admin, chat):
+    AlertRule.objects.create(organisation=admin.organisation, connection=chat, environment=environment, severity="P1")
     api = api_client_for(admin)
-    assert api.delete(f"/api/v1/connections/{chat.pk}").json()["code"] == "in_use"
-    changes = {"mail": None} if model is StatusPage else {"retired_at": timezone.now()}
-    model.objects.update(**changes)
     assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204
+    assert api.get("/api/v1/alert-rules").json()["items"][0]["is_connection_removed"]
+    assert "Its connection was removed" in browser_for(admin).get("/alert-rules/").text
+
+
+def test_removal_turns_off_subscriber_emails(admin, chat, django_capture_on_commit_callbacks):
+    StatusPage.objects.create(organisation=admin.organisation, mail=chat)
+    api = api_client_for(admin)
+    with django_capture_on_commit_callbacks(execute=True):
+        assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204
+    assert api.get("/api/v1/status-page").json()["email_connection"] is None
+    assert Event.objects.filter(kind="status_page.emails_disabled").count() == 1
+
+
+def test_connection_removed_by_an_earlier_version_is_unset(admin, chat):
+    StatusPage.objects.create(organisation=admin.organisation, mail=chat)
+    assert removed_references.unset_removed_connections() == 0
+    Connection.objects.filter(pk=chat.pk).update(removed_at=timezone.now())
+    assert removed_references.unset_removed_connections() == 1
+    assert StatusPage.objects.get().mail is None
 
 
 def test_removed_connection_cannot_be_used_again(environment, admin, chat):
@@ -76,13 +86,13 @@ def test_notification_rule_warns_of_a_removed_reference(environment, admin, chat
     elif subject == "service":
         archiving.archive_service(environment.service, by=admin)
     else:
-        Connection.objects.filter(pk=chat.pk).update(removed_at=timezone.now())  # as earlier versions allowed
+        assert api_client_for(admin).delete(f"/api/v1/connections/{chat.pk}").status_code == 204
     (rule,) = api_client_for(admin).get("/api/v1/notification-rules").json()["items"]
     assert subject in rule["warning"]
     assert rule["warning"] in browser_for(admin).get(reverse("communications:routes")).text
 
 
-def test_announced_maintenance_prevents_archiving(environment):
+def test_maintenance_warns_while_a_component_is_archived_or_none_is_left(environment, admin):
     organisation = environment.organisation
     now = timezone.now()
     component = Component.objects.create(organisation=organisation, environment=environment, name="Web", position=1)
@@ -90,8 +100,19 @@ def test_announced_maintenance_prevents_archiving(environment):
         organisation=organisation, title="Upgrade", starts_at=now, ends_at=now + timedelta(days=1)
     )
     maintenance.components.create(organisation=organisation, component=component)
-    with pytest.raises(ApplicationError) as raised:
-        archiving.archive_environment(environment, by=SYSTEM)
-    assert raised.value.code == "in_use"
+    commander = PersonFactory(organisation=organisation, roles=["incident-commander"])
+
+    def fetch_warning():
+        return api_client_for(commander).get(reverse("api:list_maintenance")).json()["items"][0]["warning"]
+
+    archiving.archive_environment(environment, by=admin)
+    assert "Web" in fetch_warning()
+    assert fetch_warning() in browser_for(commander).get(reverse("communications:maintenance")).text
+    archiving.restore_environment(environment, by=admin)
+    assert fetch_warning() == ""
+    archiving.archive_service(environment.service, by=admin)
+    assert "Web" in fetch_warning()
+    component.delete()
+    assert "removed" in fetch_warning()
     Maintenance.objects.update(cancelled_at=now)
-    archiving.archive_environment(environment, by=SYSTEM)
+    assert fetch_warning() == ""

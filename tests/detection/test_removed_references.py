@@ -4,9 +4,8 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.lifecycle import deactivate_person
+from apps.accounts.lifecycle import deactivate_person, revoke_role
 from apps.deployments.models import Environment
-from apps.detection import signals_page
 from apps.detection.models import Watch
 from apps.playbooks import upkeep
 from apps.playbooks.models import Playbook
@@ -15,8 +14,9 @@ from apps.rollbacks.advice import advisor
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import select_default
 from apps.timeline.audit_log import SYSTEM
+from tests.accounts.factories import PersonFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
-from tests.playbooks.conftest import browser_for
+from tests.playbooks.conftest import api_client_for, browser_for
 from tests.rollbacks.conftest import ONLY_HOSTING
 
 FLAGS_ONLY = """
@@ -34,10 +34,22 @@ def list_offers(incident):
     return [option.offer for option in assessment.advice.options if option.offer.playbook]
 
 
+def revoke_roles(person, *, by):
+    for role in person.roles.all():
+        revoke_role(person, role, by=by)
+
+
+def fetch_monitor(scenario):
+    return api_client_for(scenario.cleo).get("/api/v1/monitors").json()["items"][0]
+
+
 def assert_suspended(scenario):
-    summary = signals_page.summarise_watch(Watch.objects.get(), scenario.cleo)
-    assert summary.state == "suspended"
-    assert summary.warning in browser_for(scenario.cleo).get(reverse("detection:automatic_rollbacks")).text
+    monitor = fetch_monitor(scenario)
+    assert monitor["pre_approval"]["state"] == "armed"  # released clients know no other state for it
+    assert monitor["pre_approval"]["is_suspended"]
+    page = browser_for(scenario.cleo).get(reverse("detection:automatic_rollbacks")).text
+    assert monitor["warning"] in page
+    assert "The pre-approval is suspended." in page
 
 
 def test_deleted_playbook_gives_way_to_another(scenario):
@@ -79,10 +91,31 @@ def test_retired_playbook_suspends_its_pre_approval(calm_scenario, watch):
 
 
 @pytest.mark.parametrize("participant", ["rae", "ava"], ids=["requester", "approver"])
-def test_deactivation_suspends_the_pre_approval(calm_scenario, watch, participant):
+@pytest.mark.parametrize("remove_access", [deactivate_person, revoke_roles])
+def test_lost_access_suspends_the_pre_approval(calm_scenario, watch, participant, remove_access):
     pre_approve(calm_scenario, watch)
     file_reports(calm_scenario)
-    deactivate_person(getattr(calm_scenario, participant), by=SYSTEM)
+    remove_access(getattr(calm_scenario, participant), by=SYSTEM)
     assert_suspended(calm_scenario)
     poll_watch_now(watch)
     assert not Rollback.objects.exclude(state="awaiting_approval").exists()
+
+
+def test_owner_proposes_when_the_requester_has_lost_their_role(calm_scenario, watch):
+    pre_approve(calm_scenario, watch)
+    owner = PersonFactory(organisation=calm_scenario.organisation, roles=["reliability-partner"])
+    Watch.objects.update(person=owner)
+    file_reports(calm_scenario)
+    revoke_roles(calm_scenario.rae, by=SYSTEM)
+    poll_watch_now(watch)
+    assert Rollback.objects.get(state="awaiting_approval").requester == owner
+
+
+def test_owner_without_permission_is_flagged_but_suspends_nothing(calm_scenario, watch):
+    pre_approve(calm_scenario, watch)
+    assert fetch_monitor(calm_scenario)["warning"] == ""
+    owner = PersonFactory(organisation=calm_scenario.organisation, roles=["stakeholder"])
+    Watch.objects.update(person=owner)
+    monitor = fetch_monitor(calm_scenario)
+    assert owner.name in monitor["warning"]
+    assert not monitor["pre_approval"]["is_suspended"]

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from django.db import transaction
+from collections.abc import Sequence
+from uuid import UUID
+
+from django.db import connection, transaction
 from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
@@ -15,6 +18,15 @@ from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import SYSTEM
+
+INELIGIBLE_APPROVERS_SQL = """
+SELECT q.id, min(p.name) FROM approvals_question q
+  JOIN approvals_seat s ON s.organisation_id = q.organisation_id AND s.question_id = q.id
+  JOIN approvals_vote v ON v.organisation_id = q.organisation_id AND v.question_id = q.id AND v.seat_id = s.id
+  JOIN accounts_person p ON p.id = v.person_id
+ WHERE q.id = ANY (%s) AND v.withdrawn_at IS NULL AND NOT is_voter_eligible(q, s, v)
+ GROUP BY q.id
+"""
 
 
 @transaction.atomic
@@ -52,3 +64,12 @@ def format_approver_names(approval_request: ApprovalRequest) -> str:
     approvals = [vote for vote in approval_request.votes.all() if vote.decision == "approve"]
     approvals.sort(key=lambda vote: vote.cast_at)
     return join_names([vote.person.name for vote in approvals], "and")
+
+
+def find_ineligible_approvers(request_ids: Sequence[UUID]) -> dict[UUID, str]:
+    """Return the name of an approver whose vote no longer counts, for each request that has one. At most one query."""
+    if not request_ids:
+        return {}
+    with connection.cursor() as cursor:
+        cursor.execute(INELIGIBLE_APPROVERS_SQL, [list(request_ids)])
+        return dict(cursor.fetchall())

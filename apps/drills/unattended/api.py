@@ -54,7 +54,7 @@ def get_drill_schedule(request: Request, id: str) -> DrillScheduleDetailResponse
     """Returns the schedule. `blocker` explains why its pre-approval allows no further drill, or is null."""
     may_read(request.actor).raise_if_denied()
     schedule = rest_api.get_or_404(schedules.get_schedules(), request, pk=id)
-    blocker = "" if schedule.pre_approval.ended_at else preconditions.get_pre_approval_blocker(schedule)
+    blocker = "" if schedule.pre_approval.ended_at else preconditions.get_schedule_blocker(schedule)
     schedule_fields = dict(DrillScheduleResponse.from_model(schedule))
     return DrillScheduleDetailResponse(**schedule_fields, blocker=blocker or None)
 

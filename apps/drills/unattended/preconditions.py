@@ -9,6 +9,7 @@ from django.db import connection
 
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
+from apps.approvals.requests.pre_approvals import find_ineligible_approvers
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
@@ -116,6 +117,18 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
     if any(current_rule.get(key) != requested_rule.get(key) for key in APPROVER_KEYS):
         return "The approval rules changed after the pre-approval was requested."
     return ""
+
+
+def _get_approver_blocker(schedule: DrillSchedule) -> str:
+    """Name an approver whose vote no longer counts, or return "". This skips drills but does not end the schedule."""
+    request_id = schedule.pre_approval.approval_request_id
+    name = find_ineligible_approvers([request_id]).get(request_id)
+    return f"{name} is no longer an eligible approver." if name else ""
+
+
+def get_schedule_blocker(schedule: DrillSchedule) -> str:
+    """Return why the schedule's pre-approval could not start a drill now, or ""."""
+    return get_pre_approval_blocker(schedule) or _get_approver_blocker(schedule)
 
 
 def get_activity_blocker(drill: Drill, environment: Environment) -> str:

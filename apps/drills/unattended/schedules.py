@@ -189,7 +189,7 @@ def _require_schedulable(playbook: Playbook, environment: Environment) -> Revisi
     if reason := preconditions.get_playbook_blocker(definition, environment):
         raise ApplicationError(f"{reason} No drill was scheduled.", code="cannot_run_unattended")
     for existing in get_schedules().active().filter(playbook=playbook, environment=environment):
-        is_usable = not preconditions.get_pre_approval_blocker(existing)
+        is_usable = not preconditions.get_schedule_blocker(existing)
         if is_usable:
             raise ApplicationError(
                 f"This playbook already has a drill schedule in {environment}. Revoke it first.",

@@ -21,7 +21,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.detection import pre_approvals
 from apps.detection.models import PreApproval
 from apps.drills.models import Drill, DrillSchedule
-from apps.drills.unattended import schedules, starting
+from apps.drills.unattended import preconditions, schedules, starting
 from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
@@ -163,6 +163,13 @@ def test_temporary_condition_skips_one_drill(scenario, reason):
     assert reason in email
     assert not Rollback.objects.filter(is_unattended_drill=True).exists()
     assert DrillSchedule.objects.active().get().next_run_at > timezone.now()
+
+
+def test_schedule_names_an_approver_who_lost_their_role(scenario):
+    scenario.schedule()
+    assert preconditions.get_schedule_blocker(DrillSchedule.objects.get()) == ""
+    RoleAssignment.objects.filter(person=scenario.cleo).delete()
+    assert scenario.cleo.name in preconditions.get_schedule_blocker(DrillSchedule.objects.get())
 
 
 def test_drill_waits_for_a_verification(scenario):
