@@ -29,7 +29,11 @@ LEGACY_CHECKLIST_TITLE = "So that it does not happen again"  # matches checklist
 CHECKLIST_TITLES = (CHECKLIST_TITLE, LEGACY_CHECKLIST_TITLE)
 END_OF_DAY = time(23, 59)
 TRACKER_ROLE = "tracker"
-OPENING_KINDS = (checklist_events.ITEM_ADDED.name, checklist_events.ITEM_REOPENED.name)
+OPENING_KINDS = (
+    checklist_events.CHECKLIST_OPENED.name,
+    checklist_events.ITEM_ADDED.name,
+    checklist_events.ITEM_REOPENED.name,
+)
 CLOSING_KINDS = (
     checklist_events.ITEM_DONE.name,
     checklist_events.ITEM_NOT_APPLICABLE.name,
@@ -117,9 +121,15 @@ def format_tasks(history: IncidentHistory) -> list[str]:
     """Return the action items as Markdown task list items, as they were at the end of `history`."""
     item_events = history.events.filter(kind__in=[*OPENING_KINDS, *CLOSING_KINDS])
     last_kinds = dict(item_events.values_list("subject_id", "kind"))
+    additions = IncidentHistory(history.incident).events.filter(kind=checklist_events.ITEM_ADDED.name)
+    added_ids = set(additions.values_list("subject_id", flat=True))
     lines = []
     for task in list_tasks(history.incident):
-        if last_kind := last_kinds.get(str(task.item.pk)):
+        item_id = str(task.item.pk)
+        last_kind = last_kinds.get(item_id)
+        if last_kind is None and item_id not in added_ids:  # a playbook created it together with its checklist
+            last_kind = last_kinds.get(str(task.item.checklist_id))
+        if last_kind:
             lines.append(_format_task(task.item, is_open=last_kind in OPENING_KINDS))
     return lines
 

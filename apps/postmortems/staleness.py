@@ -5,15 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Q, Subquery
+from django.db.models import Exists, OuterRef, Q, Subquery, TextField
+from django.db.models.functions import Cast
 
 from apps.communications.events import UPDATE_CORRECTED
+from apps.detection.events import ALARM_REVIEWED
+from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.event_visibility import filter_events
 from apps.incidents.events import NOTE_CORRECTED, SCOPE_EVENT_KINDS
 from apps.incidents.models import Incident
 from apps.postmortems import events
 from apps.postmortems.models import Postmortem, PostmortemRevision
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event, EventQuerySet, Visibility
 
 # The events that change something that a post-mortem states or measures.
@@ -80,4 +84,16 @@ def _get_change_events(incident: Incident, revision: PostmortemRevision) -> Even
         is_in_timeline = Q(subject_id__in=history.filter(seq__in=revision.event_seqs).values("subject_id"))
         is_in_public_timeline = ~Q(visibility=Visibility.INTERNAL) & Q(revises__seq__lt=baseline.seq)
         is_change |= Q(kind__in=EDIT_DESCRIPTIONS) & (is_in_timeline | is_in_public_timeline)
-    return history.filter(is_change, seq__gt=baseline.seq)
+    return history.filter(is_change, seq__gt=baseline.seq).exclude(_match_routine_events(incident, history))
+
+
+def _match_routine_events(incident: Incident, history: EventQuerySet) -> Q:
+    """Match follow-up work that contradicts nothing in a post-mortem: deploying the fix, and confirming the alert."""
+    subject_id = Cast("pk", TextField())
+    roll_forwards = Rollback.objects.filter(build_incident_filter(incident.pk), kind="forward")
+    is_roll_forward = Q(subject_id__in=roll_forwards.values_list(subject_id))
+
+    true_positives = IncidentDetection.objects.filter(incident=incident, confirmed=True)
+    is_true_positive = Q(kind=ALARM_REVIEWED.name, subject_id__in=true_positives.values_list(subject_id))
+    other_verdicts = history.filter(kind=ALARM_REVIEWED.name).exclude(pk=OuterRef("pk"))
+    return is_roll_forward | (is_true_positive & ~Q(Exists(other_verdicts)))

@@ -7,12 +7,15 @@ from django.db import DatabaseError, transaction
 from django.urls import reverse
 
 from apps.accounts.lifecycle import deactivate_person
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.accounts.people.erasure import erase
-from apps.checklists.lifecycle import set_item_result
+from apps.checklists.lifecycle import create_checklist, set_item_result
 from apps.communications.updates import lifecycle as updates
 from apps.communications.updates.posting import apply_correction
 from apps.core.exceptions import ApplicationError
+from apps.deployments import archiving, renaming
+from apps.detection.models import IncidentDetection
+from apps.detection.verdicts import set_verdict
 from apps.incidents import corrections, merging, notes, scope_changes
 from apps.incidents import lifecycle as incidents
 from apps.postmortems import follow_ups, lifecycle, staleness
@@ -22,8 +25,12 @@ from apps.postmortems.public_version import SECTIONS, render_public_document
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id, scenario
+
+__all__ = ["scenario"]
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -143,6 +150,11 @@ def test_routine_work_neither_changes_nor_marks_the_document(incident, ian, publ
     follow_ups.add_task(postmortem, by=ian, text="Alert on expiry")
     notes.correct(notes.add_note(incident, by=ian, text="Later"), by=ian, text="Much later")
     incidents.close(incident, by=ian, reason="Done")
+    Person.objects.filter(pk=ian.pk).update(name="Ian Renamed")
+    with transaction.atomic():
+        renaming.rename_service(incident.service, "storefront", by=SYSTEM)
+        renaming.rename_environment(incident.environment, "live", by=SYSTEM)
+    archiving.archive_service(incident.service, by=SYSTEM)
     Organisation.objects.update(time_zone="Asia/Tokyo")
     assert render_both_versions() == draft_text
     assert staleness.find_out_of_date([incident]) == set()
@@ -204,3 +216,68 @@ def test_details_tag_does_not_cut_the_page(incident, ian, browser_for):
     postmortem = lifecycle.start(incident, by=ian)
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"impact": "Log:\n<details>\nAfter the tag"})
     assert "After the tag" in browser_for(ian).get(postmortem.get_absolute_url()).content.decode()
+
+
+def test_confirming_the_alert_is_routine_but_changing_the_verdict_is_not(incident, ian, publish):
+    IncidentDetection.objects.create(organisation=incident.organisation, incident=incident, severity="P1")
+    postmortem = publish()
+    set_verdict(incident, by=ian, is_real=True)
+    assert not staleness.is_out_of_date(postmortem)
+    set_verdict(incident, by=ian, is_real=False)
+    assert staleness.is_out_of_date(postmortem)
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={})
+    postmortem = publish()
+    set_verdict(incident, by=ian, is_real=True)
+    assert staleness.is_out_of_date(postmortem)
+
+
+def resolve_and_publish(scenario):
+    scenario.incident = incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    reviewer = PersonFactory(organisation=scenario.organisation, roles=["technical-lead"])
+    postmortem = lifecycle.start(scenario.incident, by=scenario.rae)
+    lifecycle.review(postmortem, by=reviewer, number=1)
+    return lifecycle.publish(postmortem, by=scenario.rae, number=1)
+
+
+def test_rollback_after_publication_needs_a_new_revision(scenario):
+    postmortem = resolve_and_publish(scenario)
+    reviewed_text = render_both_versions()
+    scenario.incident = incidents.reopen(scenario.incident, by=scenario.rae, reason="It is back")
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    assert render_both_versions() == reviewed_text
+    success = scenario.incident.events.get(kind="rollback.succeeded")
+    assert success.text in staleness.list_changes(scenario.incident, postmortem.latest_revision)
+
+    incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    revision = lifecycle.revise(postmortem, by=scenario.rae, based_on=1, changes={})
+    assert run.reference in revision.summary
+    assert success.seq in revision.event_seqs
+
+
+def test_deploying_the_fix_after_publication_is_routine(scenario):
+    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    postmortem = resolve_and_publish(scenario)
+    reference = get_deployment_id(scenario, "v2.30.3")
+    fix = DeploymentFactory(environment=scenario.environment, reference=reference, version="v2.30.3", hours_ago=50)
+    playbook = ONLY_HOSTING.replace("only-hosting", "fix").replace("hosting.rollback", "hosting.promote")
+    run = scenario.propose(f"{playbook}kind: forward", target=fix)
+    assert scenario.run(scenario.approve(run)).state == "succeeded"
+    assert not staleness.is_out_of_date(postmortem)
+
+
+def test_action_items_from_a_playbook_are_listed(incident, ian, publish):
+    create_checklist(incident, None, follow_ups.CHECKLIST_TITLE, [{"text": "Add a smoke test"}], by=SYSTEM)
+    follow_ups.add_task(publish(), by=ian, text="Alert on expiry")
+    assert "- [ ] Add a smoke test" in render_both_versions()
+    assert "Alert on expiry" not in render_both_versions()
+
+
+def test_api_client_can_publish_after_a_correction(incident, ian, tom, api_client_for):
+    path = f"/incidents/{incident.pk}/postmortem"
+    assert api_client_for(ian).post(path, {}).status_code == 201
+    correct_start(incident, ian)
+    assert api_client_for(ian).post(f"{path}/revisions", {"based_on": 1}).json()["number"] == 2
+    assert api_client_for(tom).post(f"{path}/review", {"number": 2}).status_code == 201
+    published = api_client_for(ian).post(f"{path}/publication", {"number": 2}).json()
+    assert published["state"] == "published"
+    assert not published["out_of_date"]
