@@ -14,9 +14,11 @@ from zlib import crc32
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from apps.approvals.models import PendingAcknowledgement
+from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
+from apps.incidents.scope import for_viewer
 
 
 @dataclass(frozen=True)
@@ -65,10 +67,18 @@ def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
     return [follow_up for follow_up in list_follow_ups(incident) if follow_up.completed_at is None]
 
 
+def list_open_titles(incident: Incident, visibility: Visibility) -> list[str]:
+    """Return the titles of the open follow-ups within `visibility`."""
+    return [follow_up.title for follow_up in list_open_follow_ups(for_viewer(incident, visibility))]
+
+
 def get_acknowledgements(incident: Incident) -> QuerySet[PendingAcknowledgement]:
     """Return the acknowledgements, given or pending, of active users for the incident and its visible duplicates."""
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, person__active=True)
+    if not incident.viewer_visibility.unrestricted:
+        visible_requests = filter_by_visibility(ApprovalRequest.objects.all(), incident.viewer_visibility)
+        acknowledgements = acknowledgements.filter(approval_request__in=visible_requests)
     return acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
 
 

@@ -14,7 +14,7 @@ from apps.accounts import double_submit
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility, get_visibility
+from apps.accounts.visibility import Visibility, get_internal_visibility, get_visibility
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -32,7 +32,7 @@ from apps.incidents import (
     terms,
 )
 from apps.incidents.affected import mark_affected
-from apps.incidents.commitments import list_open_follow_ups
+from apps.incidents.commitments import list_open_follow_ups, list_open_titles
 from apps.incidents.corrections import format_value
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
@@ -375,21 +375,27 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
         return incident
     if incident.state != IncidentState.RESOLVED:
         raise ApplicationError("Resolve the incident before closing it. Nothing was changed.", state=incident.state)
-    open_titles = [follow_up.title for follow_up in list_open_follow_ups(incident)]
+    open_count = len(list_open_follow_ups(incident))
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
-    if open_titles and not reason:
-        subject = "follow-up is" if len(open_titles) == 1 else "follow-ups are"
-        examples = "; ".join(open_titles[:3])
+    if open_count and not reason:
+        visible_titles = list_open_titles(incident, get_internal_visibility(by))
+        examples = visible_titles[:3]
+        if open_count > len(visible_titles):
+            examples.append(f"{open_count - len(visible_titles)} that you cannot access")
+        subject = "follow-up is" if open_count == 1 else "follow-ups are"
         raise ApplicationError(
-            f"{len(open_titles)} {subject} still open: {examples}. The incident was not closed. "
+            f"{open_count} {subject} still open: {'; '.join(examples)}. The incident was not closed. "
             "Complete the follow-ups or enter a reason.",
             code="promises_open",
-            open=open_titles,
+            open=visible_titles,
         )
     incident.closed_at = database_now()
     incident.save(update_fields=["closed_at"])
     reason_suffix = f": {reason}" if reason else ""
-    record_event(events.CLOSED, incident, by=by, incident=incident, because=reason_suffix, left_open=open_titles)
+    # A reader of the event may have access to the primary environment only.
+    primary_only = Visibility(environments=frozenset({incident.environment_id}))
+    details = {"left_open": list_open_titles(incident, primary_only), "left_open_count": open_count}
+    record_event(events.CLOSED, incident, details, by=by, incident=incident, because=reason_suffix)
     return incident
 
 
