@@ -232,6 +232,7 @@ class CommunicationsConfig(AppConfig):
         from apps.communications.status_page import live, shared_links
         from apps.communications.updates import playbook_messages, posting
         from apps.incidents.commitments import register_follow_up_source
+        from apps.incidents.merging import register_merge_handler
         from apps.timeline.live import stream
 
         stream.register_topic(
@@ -249,6 +250,7 @@ class CommunicationsConfig(AppConfig):
         # Someone who watches through a shared link may do so only while that link is active.
         stream.register_credential_validator(live.LINK_ADMISSION, shared_links.filter_active_ids)
 
+        register_merge_handler(posting.transfer_update_deadline)
         register_follow_up_source(posting.iter_commitments)
         register_follow_up_source(playbook_messages.iter_commitments)
 

@@ -60,6 +60,11 @@ def select_survivor_field(name: str) -> Coalesce:
     return Coalesce(f"incident__merged_into__{name}", f"incident__{name}")
 
 
+def get_survivor(incident: Incident) -> Incident:
+    """Return the incident, or the one that it was merged into. Unlike `follow_merge`, this does not check access."""
+    return incident.merged_into or incident
+
+
 def follow_merge(incident: Incident, viewer: Actor) -> Incident:
     """Return the incident, or the one that it was merged into. Raises `ForbiddenError` if that one is hidden."""
     if incident.merged_into_id is None:

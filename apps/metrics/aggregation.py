@@ -103,7 +103,7 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
         incidents = incidents.filter(pk=selection.incident)
     else:
         incidents = _filter_by_selection(incidents, selection)
-    incidents = incidents.alias(playbook=_select_first_playbook())
+    incidents = incidents.alias(playbook=_select_first_playbook(), is_true_positive=_select_verdict())
     if selection.severity:
         incidents = incidents.filter(severity=selection.severity)
     if selection.playbook:
@@ -126,6 +126,14 @@ def _select_first_playbook() -> Case:
     own_slugs = slugs.filter(incident=OuterRef("pk"))
     merged_slugs = slugs.filter(build_incident_filter(OuterRef("pk")))
     return Case(When(_match_survivors("pk"), then=Subquery(merged_slugs[:1])), default=Subquery(own_slugs[:1]))
+
+
+def _select_verdict() -> Coalesce:
+    """Select the outer incident's alert verdict. Until it has one, use its duplicates', preferring a true positive."""
+    duplicates = Incident.objects.filter(merged_into=OuterRef("pk"), detection__confirmed__isnull=False)
+    verdicts = duplicates.order_by("-detection__confirmed").values("detection__confirmed")
+    inherited_verdict = Case(When(_match_survivors("pk"), then=Subquery(verdicts[:1])))
+    return Coalesce("detection__confirmed", inherited_verdict)
 
 
 def _select_first_duplicate_declaration(survivor_field: str) -> Case:
@@ -208,7 +216,7 @@ METRIC_SOURCES: dict[str, MetricSource] = {
     ),
     TOTAL_DURATION.name: MetricSource(select_incidents, Q(time_to_close__gte=ZERO_DURATION), "time_to_close"),
     FALSE_ALARM_RATE.name: MetricSource(
-        select_incidents, Q(detection__confirmed__isnull=False), match_filter=Q(detection__confirmed=False)
+        select_incidents, Q(is_true_positive__isnull=False), match_filter=Q(is_true_positive=False)
     ),
     SUCCESS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=SUCCEEDED & Q(follow_up_failed=False)),
     LOSS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=Q(any_data_lost=True)),

@@ -17,6 +17,7 @@ from apps.deployments.models import FreezeSwitch
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep, RecoveryForecast
+from apps.incidents.states import IncidentState
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.engine.worker import count_live_workers
@@ -192,6 +193,12 @@ def get_forecast(incident: Incident) -> RecoveryForecast | None:
 def _get_latest_run(incident: Incident, *, related: str) -> Rollback | None:
     """Return the latest visible run, preferring an unfinished one. A roll-forward counts only while unfinished."""
     is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
-    runs = scope.get_runs(incident).filter(Q(kind="rollback") | is_unfinished).select_related("environment", related)
+    runs = scope.get_runs_with_duplicates(incident)
+    runs = runs.filter(Q(kind="rollback") | is_unfinished).select_related("environment", related)
+    if incident.state not in (IncidentState.MONITORING, IncidentState.RESOLVED):
+        # A duplicate's success did not mitigate this incident, so it must not hide a failure or suggest a recovery.
+        is_ungrouped_success = Q(group=None, state=RollbackState.SUCCEEDED)
+        is_success = is_ungrouped_success | Q(group__state=RollbackState.SUCCEEDED)
+        runs = runs.filter(Q(incident=incident) | ~is_success)
     unfinished_first = Case(When(is_unfinished, then=0), default=1)
     return runs.order_by(unfinished_first, "-proposed_at").first()

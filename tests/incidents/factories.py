@@ -10,7 +10,8 @@ from django.db.models import F
 from django.utils import timezone
 from factory.django import DjangoModelFactory
 
-from apps.accounts.models import Organisation
+from apps.accounts import grants, permission_codes
+from apps.accounts.models import Grant, Organisation
 from apps.checks.error_rate import MAX_WINDOW
 from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle as deployments
@@ -18,7 +19,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.factories import OrganisationFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 
 
 def create_production_environment(
@@ -66,3 +67,14 @@ def record_probe_round(environment: Environment, failures: int, requests: int = 
         requests=requests,
         failures=failures,
     )
+
+
+def create_responder_for(service):
+    """Create a user whose permissions cover only this service."""
+    role = RoleFactory(organisation=service.organisation, slug=service.slug, name=service.slug, permission_codes=[])
+    role.group = grants.create_group(role)
+    role.save()
+    codes = sorted(permission_codes.SCOPED_PERMISSIONS)
+    Grant.objects.create(organisation=service.organisation, role=role, permission_codes=codes, service=service)
+    grants.sync_permissions([role])
+    return PersonFactory(organisation=service.organisation, roles=[role.slug])

@@ -12,8 +12,6 @@ from django.db import DatabaseError, transaction
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts import grants, permission_codes
-from apps.accounts.models import Grant
 from apps.checklists import lifecycle as checklists
 from apps.communications.updates import lifecycle as updates
 from apps.core.exceptions import ApplicationError
@@ -22,9 +20,8 @@ from apps.incidents.models import Incident, Note
 from apps.postmortems import evidence
 from apps.postmortems import lifecycle as postmortems
 from apps.timeline.audit_log import record_event
-from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.errors import raises_code
-from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.incidents.factories import IncidentFactory, create_production_environment, create_responder_for
 from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
@@ -46,17 +43,6 @@ def duplicate(environment, survivor):
         privacy_at_risk=True,
         affected_users_percent=40,
     )
-
-
-def create_responder_for(service):
-    """Create a user whose permissions cover only this service."""
-    role = RoleFactory(organisation=service.organisation, slug=service.slug, name=service.slug, permission_codes=[])
-    role.group = grants.create_group(role)
-    role.save()
-    codes = sorted(permission_codes.SCOPED_PERMISSIONS)
-    Grant.objects.create(organisation=service.organisation, role=role, permission_codes=codes, service=service)
-    grants.sync_permissions([role])
-    return PersonFactory(organisation=service.organisation, roles=[role.slug])
 
 
 def test_survivor_takes_the_more_serious_details(duplicate, survivor, ian, api_client_for):

@@ -26,6 +26,7 @@ from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
 from apps.communications.updates.message_templates import render_template
+from apps.communications.updates.posting import get_updates
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
@@ -66,13 +67,9 @@ class NewUpdate(rest_api.Body):
 def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> rest_api.Page[StatusUpdateResponse]:
     """Oldest first. Internal updates are included only for callers with internal visibility."""
     incident = get_unmerged_or_404(request, id)
-    is_visible = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     has_internal_access = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
     is_external = ~Q(audience=Visibility.INTERNAL)
-    # A duplicate's resolution would wrongly suggest that this incident is resolved.
-    is_duplicate_resolution = Q(phase=IncidentState.RESOLVED) & ~Q(incident=incident)
-    updates = Update.objects.filter(is_visible, is_external | has_internal_access).exclude(is_duplicate_resolution)
-    updates = updates.select_related("author", "incident")
+    updates = get_updates(incident).filter(is_external | has_internal_access).select_related("author", "incident")
     return rest_api.paginate(request, updates, order="id", render=StatusUpdateResponse.from_model)
 
 

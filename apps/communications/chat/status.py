@@ -9,17 +9,18 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
 from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.visibility import get_internal_visibility, get_visibility
 from apps.communications.chat import group_progress, live_messages
 from apps.communications.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.communications.permissions import may_post_update
 from apps.communications.time_format import format_local_time
-from apps.communications.updates.posting import VISIBLE_AUDIENCES
+from apps.communications.updates.posting import VISIBLE_AUDIENCES, get_updates
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.environment_status import get_overall_health
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
+from apps.incidents.scope import for_viewer
 from apps.incidents.states import IncidentState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
@@ -43,7 +44,7 @@ def build_status(context: CommandContext) -> Message:
     return replace(
         card,
         title=f"{incident.reference}: {card.title}",
-        text=card.text + _describe_latest_update(incident, Visibility.STAKEHOLDER),
+        text=card.text + _describe_latest_update(context.person, incident, Visibility.STAKEHOLDER),
         buttons=(build_link_button("View status", incident.status_url),),
     )
 
@@ -90,12 +91,14 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
     if not incident.resolved_at and may_propose(person, incident.environment):
         buttons.append(build_command_button("Propose rollback", f"propose {incident.reference}"))
 
-    text = "\n".join([card.text, *stage_lines]) + _describe_latest_update(incident, Visibility.INTERNAL)
+    text = "\n".join([card.text, *stage_lines]) + _describe_latest_update(person, incident, Visibility.INTERNAL)
     return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))
 
 
-def _describe_latest_update(incident: Incident, audience: Visibility) -> str:
-    update = incident.updates.filter(audience__in=VISIBLE_AUDIENCES[audience]).order_by("-created_at").first()
+def _describe_latest_update(person: Person, incident: Incident, audience: Visibility) -> str:
+    visibility = get_internal_visibility(person) if audience == Visibility.INTERNAL else get_visibility(person)
+    updates = get_updates(for_viewer(incident, visibility))
+    update = updates.filter(audience__in=VISIBLE_AUDIENCES[audience]).first()
     if update is None:
         return ""
     return f"\nLatest update ({format_local_time(incident.organisation, update.created_at)}): {update.text}"

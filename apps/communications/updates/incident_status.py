@@ -128,7 +128,7 @@ def build_status(
         phase_starts = _get_phase_starts(survivor) | {events.DECLARED.name: incident.declared_at}
         incident = with_survivor_state(incident, survivor)
     else:
-        milestones = list_milestones(incident, include_runs=not public)
+        milestones = list_milestones(incident, include_runs=not public, include_duplicates=not anonymous)
         phase_starts = _get_phase_starts(incident)
 
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)

@@ -12,11 +12,15 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
+from django.db.models import Q
+
 from apps.communications import status_labels
 from apps.incidents import events as incident_events
+from apps.incidents.duplicates import get_with_duplicates
 from apps.incidents.models import Incident
 from apps.rollbacks import events as run_events
 from apps.rollbacks.groups import events as group_events
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.models import Event
 
@@ -102,16 +106,22 @@ class Milestone:
         return text
 
 
-def list_milestones(incident: Incident, *, include_runs: bool = True) -> list[Milestone]:
+def list_milestones(
+    incident: Incident, *, include_runs: bool = True, include_duplicates: bool = False
+) -> list[Milestone]:
     """Return the automatic entries of the incident's status timeline, derived from audit events, oldest first.
 
     These are the incident's state changes and, with `include_runs`, the progress of its rollbacks.
+    `include_duplicates` adds the rollbacks of duplicates that have the same environment, and so the same readers.
     """
-    kinds = list(INCIDENT_MILESTONES)
+    incident_filter = Q(incident=incident)
+    if include_duplicates:
+        incident_filter = Q(incident__in=get_with_duplicates(incident.pk).filter(environment=incident.environment_id))
+    is_included = Q(incident=incident, kind__in=INCIDENT_MILESTONES)
     if include_runs:
-        kinds.extend(RUN_MILESTONES | GROUP_MILESTONES)
-    events = Event.objects.for_incident(incident.pk).filter(kind__in=kinds).order_by("id")
-    runs = list(incident.rollbacks.values_list("pk", "kind", "group_id"))
+        is_included |= Q(kind__in=RUN_MILESTONES | GROUP_MILESTONES)
+    events = Event.objects.filter(incident_filter, is_included).order_by("id")
+    runs = list(Rollback.objects.filter(incident_filter).values_list("pk", "kind", "group_id"))
     run_kinds = {str(run_id): kind for run_id, kind, _ in runs}
     group_id_by_run = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
     event_rows = (EventRow(*values) for values in events.values_list(*EVENT_FIELDS))

@@ -7,6 +7,8 @@ from datetime import datetime, timedelta
 from itertools import zip_longest
 from uuid import UUID
 
+from django.db.models import Q, QuerySet
+
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.scopes import get_scope
 from apps.approvals.models import ApprovalRequest
@@ -117,6 +119,22 @@ def get_next_update_at(incident: Incident, minutes: int | None) -> datetime | No
 def lock_incident(incident_id: UUID, organisation_id: UUID) -> Incident:
     """Lock and return the incident, which serializes its updates."""
     return Incident.objects.select_for_update(no_key=True).get(pk=incident_id, organisation_id=organisation_id)
+
+
+def get_updates(incident: Incident) -> QuerySet[Update]:
+    """Return the updates of the incident and its visible duplicates, for every audience, newest first."""
+    updates = Update.objects.filter(build_incident_filter(incident.pk, visibility=incident.viewer_visibility))
+    # A duplicate's resolution would wrongly suggest that this incident is resolved.
+    is_duplicate_resolution = Q(phase=IncidentState.RESOLVED) & ~Q(incident=incident)
+    return updates.exclude(is_duplicate_resolution).order_by("-created_at")
+
+
+def transfer_update_deadline(duplicate: Incident, survivor: Incident) -> None:
+    """Give the survivor the earlier deadline, because the duplicate's readers still expect their next update."""
+    if duplicate.next_update_at is None:
+        return
+    is_due_later = Q(next_update_at=None) | Q(next_update_at__gt=duplicate.next_update_at)
+    Incident.objects.filter(is_due_later, pk=survivor.pk).update(next_update_at=duplicate.next_update_at)
 
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:

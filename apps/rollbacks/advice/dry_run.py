@@ -24,6 +24,7 @@ from apps.deployments.pickers import PRODUCTION_FIRST, build_environment_picker
 from apps.deployments.targets import candidates
 from apps.deployments.targets.eligibility import filter_eligible
 from apps.incidents import scope
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import Definition, Input
@@ -322,10 +323,8 @@ def _resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> 
 
 
 def _find_actual_run(incident: Incident, kind: str) -> Rollback | None:
-    runs = Rollback.objects.filter(incident=incident, environment=incident.environment, kind=kind).select_related(
-        "previous", "target"
-    )
-    return runs.order_by("-proposed_at").first()
+    runs = Rollback.objects.filter(build_incident_filter(incident.pk), environment=incident.environment, kind=kind)
+    return runs.select_related("previous", "target").order_by("-proposed_at").first()
 
 
 def _get_live_deployment(incident: Incident) -> Deployment | None:

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
+from apps.incidents.duplicates import build_incident_filter, get_survivor
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.playbooks.definition.vocabulary import RollbackScope
 from apps.playbooks.library import get_available, get_definition
@@ -78,7 +79,7 @@ def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
     input_names = {input_spec.name for input_spec in get_definition(playbook.published).inputs}
 
     params = {"incident": rollback.incident_id, "kind": playbook.kind, "playbook": playbook.slug}
-    if rollback.environment_id != rollback.incident.environment_id:
+    if rollback.environment_id != get_survivor(rollback.incident).environment_id:  # a duplicate's URL redirects
         params["environment"] = rollback.environment_id
     for name, text in prefill.items():
         if name in input_names and 0 < len(text) <= MAX_URL_INPUT_LENGTH:
@@ -110,9 +111,8 @@ def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequenc
     may_roll_back_data = recovery is None or recovery.reach == RollbackScope.DATA
     if may_roll_back_data:
         return False
-    same_playbook = Rollback.objects.filter(
-        incident_id=rollback.incident_id, revision__playbook_id=rollback.revision.playbook_id
-    )
+    incident_filter = build_incident_filter(get_survivor(rollback.incident).pk)
+    same_playbook = Rollback.objects.filter(incident_filter, revision__playbook_id=rollback.revision.playbook_id)
     return same_playbook.filter(state="failed").exclude(pk=rollback.pk).exists()
 
 

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
+from apps.incidents.duplicates import get_survivor
 from apps.playbooks.library import get_available
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
@@ -33,7 +34,8 @@ def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None
     """Return the values and form URL for proposing this run again, or None if it cannot be proposed again."""
     if rollback.state not in REPROPOSABLE_STATES:
         return None
-    if rollback.kind == "rollback" and rollback.incident.resolved_at:  # only a roll-forward may follow the resolution
+    # Only a roll-forward may follow the resolution.
+    if rollback.kind == "rollback" and get_survivor(rollback.incident).resolved_at:
         return None
     slug = plan["playbook"]["slug"]
     if _has_reached_target(rollback):

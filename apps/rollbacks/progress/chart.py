@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from django.db.models import Case, DateTimeField, F, OuterRef, Subquery, TextField, UUIDField, When
+from django.db.models import Case, DateTimeField, F, OuterRef, Q, Subquery, TextField, UUIDField, When
 from django.db.models.functions import Cast
 from django.utils import timezone
 
@@ -13,6 +13,7 @@ from apps.checks.readings import Point, Readings, exceeds_threshold, get_chart_m
 from apps.deployments.models import Deployment
 from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events as incident_events
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
@@ -129,10 +130,13 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
     # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
     other_runs = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
     other_run_ids = other_runs.values_list(Cast("pk", TextField()))
+    # Of a duplicate's events, mark only those of its runs in this environment.
+    incident_filter = build_incident_filter(incident.pk)
+    local_runs = Rollback.objects.filter(incident_filter, environment=incident.environment_id)
+    is_relevant = Q(incident=incident) | Q(subject_id__in=local_runs.values_list(Cast("pk", TextField())))
     marked_at = Case(*time_overrides, default=F("occurred_at"), output_field=DateTimeField())
     latest_events = (
-        Event.objects.for_incident(incident.pk)
-        .filter(kind__in=styles)
+        Event.objects.filter(incident_filter, is_relevant, kind__in=styles)
         .exclude(subject_id__in=other_run_ids)
         .annotate(marked_at=marked_at)
         .filter(marked_at__isnull=False)

@@ -32,7 +32,7 @@ from apps.deployments.schedule_models import Reservation
 from apps.deployments.targets import candidates
 from apps.deployments.targets.identifiers import list_unstored_releases
 from apps.incidents import scope
-from apps.incidents.duplicates import redirect_if_merged
+from apps.incidents.duplicates import get_survivor, redirect_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.playbooks import upkeep
@@ -148,7 +148,7 @@ def _prefill_from_run(request: Request, incident: Incident) -> None:
         rollback = get_rollback_or_404(request, UUID(request.GET["again"]))
     except ValueError:
         raise NotFoundError("Not found.") from None
-    if rollback.incident_id != incident.pk:
+    if get_survivor(rollback.incident) != incident:
         raise NotFoundError("Not found.")
     query = request.GET.copy()
     query.update({**reproposal.get_form_values(rollback), "environment": str(rollback.environment_id)})

@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.requests import joint_votes
+from apps.incidents.duplicates import get_survivor
 from apps.incidents.next_step import NextStep, RecoveryForecast
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.progress import GroupProgress, describe_progress
@@ -37,7 +38,7 @@ def get_next_step(progress: GroupProgress, person: Person | None) -> NextStep | 
     if group.finished_at is None:
         return step
 
-    is_recovery_pending = group.approved_at is not None and group.incident.resolved_at is None
+    is_recovery_pending = group.approved_at is not None and get_survivor(group.incident).resolved_at is None
     if is_recovery_pending and list_remaining(progress):
         # The group ended without rolling back every environment, so offer a proposal for the others.
         step = replace(step, title=f"Rollback {step.title.lower()}", text=_describe_failure(progress))
@@ -117,7 +118,7 @@ def _describe_failure(progress: GroupProgress) -> str:
 
 def _get_failed_check_step(progress: GroupProgress) -> NextStep | None:
     """Link to a member whose follow-up checks failed, unless the incident was resolved afterwards."""
-    resolved_at = progress.group.incident.resolved_at
+    resolved_at = get_survivor(progress.group.incident).resolved_at
     for member in progress.members:
         for stage in member.failed_checks:
             if stage.state == StageState.FAILED and not stage.ended_before(resolved_at):

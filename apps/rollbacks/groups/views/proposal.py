@@ -11,6 +11,7 @@ from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
+from apps.incidents.duplicates import get_survivor
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
@@ -89,7 +90,7 @@ def _get_remaining_rows(request: Request, incident: Incident) -> Rows:
     """
     group_ids = parse_ids([request.GET["again"]])
     progress = get_progress_or_404(request, group_ids[0]) if group_ids else None
-    if progress is None or progress.group.incident_id != incident.pk:
+    if progress is None or get_survivor(progress.group.incident) != incident:
         raise NotFoundError("Not found.")
     members = list_remaining(progress)
     stages = sorted({member.run.group_stage for member in members})

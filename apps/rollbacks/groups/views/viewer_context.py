@@ -18,6 +18,7 @@ from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
+from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposal
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
@@ -54,7 +55,8 @@ def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str,
 def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict[str, str] | None:
     """Return the `url` and `label` of a new proposal for the members that ended without succeeding, or None."""
     group = progress.group
-    if group.incident.resolved_at or not can_see(person, group.incident):
+    incident = get_survivor(group.incident)
+    if incident.resolved_at or not can_see(person, incident):
         return None
     members = [member for member in list_remaining(progress) if may_propose(person, member.run.environment)]
     if len(members) > 1:
