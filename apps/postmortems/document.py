@@ -11,7 +11,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems.follow_ups import format_tasks
-from apps.postmortems.history import IncidentHistory
+from apps.postmortems.history import IncidentHistory, label_if_inherited
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
 from apps.postmortems.staleness import list_changes
@@ -49,8 +49,8 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     for name, title in SECTION_TITLES.items():
         if text := getattr(revision, name):
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
-    if events := history.build_timeline(history.events.filter(seq__in=revision.event_seqs)):
-        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(events, zone)))
+    if events := history.build_timeline(history.events.filter(seq__in=revision.event_seqs).select_related("incident")):
+        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
     parts.append("## Metrics")
     if history.review and not snapshot:
         parts.append(UNSTORED_METRICS_NOTICE)
@@ -66,14 +66,15 @@ def render_metrics_table(incident: Incident) -> str:
     return "\n".join([*METRICS_TABLE_HEADER, *rows])
 
 
-def _iter_timeline_lines(events: list[Event], zone: ZoneInfo) -> Iterator[str]:
+def _iter_timeline_lines(incident: Incident, events: list[Event], zone: ZoneInfo) -> Iterator[str]:
     """Yield a line per event, including the date whenever it changes."""
     previous_date = None
     for event in events:
+        text = label_if_inherited(event.text, event, incident)
         local_time = timezone.localtime(event.occurred_at, zone)
         day = f"{local_time:%d %B} " if local_time.date() != previous_date else ""
         previous_date = local_time.date()
-        yield f"- **{day}{local_time:%H:%M:%S %Z}** {_collapse_whitespace(event.text)}"
+        yield f"- **{day}{local_time:%H:%M:%S %Z}** {_collapse_whitespace(text)}"
 
 
 def _format_metric_row(metric: MetricResult) -> str:

@@ -65,6 +65,13 @@ class IncidentHistory:
         return sorted(timeline, key=lambda event: event.occurred_at)
 
 
+def label_if_inherited(text: str, event: Event, incident: Incident) -> str:
+    """Name the duplicate that an event belongs to, so that its resolution is not mistaken for the survivor's."""
+    if event.incident is None or event.incident == incident:
+        return text
+    return f"{text} ({event.incident.reference})"
+
+
 def _replace_text(event: Event, correction: Event) -> None:
     event.details = {**event.details, **correction.details}
     event.text = EVENT_KINDS[event.kind].render({"actor": event.actor_name, **event.details})

@@ -16,6 +16,7 @@ from apps.incidents.event_visibility import filter_events
 from apps.incidents.events import NOTE_CORRECTED, SCOPE_EVENT_KINDS
 from apps.incidents.models import Incident
 from apps.postmortems import events
+from apps.postmortems.history import label_if_inherited
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event, EventQuerySet, Visibility
@@ -42,9 +43,10 @@ def list_changes(incident: Incident, revision: PostmortemRevision) -> list[str]:
     changes = _get_change_events(incident, revision)
     visible_ids = set(filter_events(changes, incident.viewer_visibility).values_list("pk", flat=True))
     descriptions = []
-    for event in changes:
+    for event in changes.select_related("incident"):
         if event.pk in visible_ids:
-            descriptions.append(EDIT_DESCRIPTIONS.get(event.kind, event.text))
+            text = EDIT_DESCRIPTIONS.get(event.kind, event.text)
+            descriptions.append(label_if_inherited(text, event, incident))
         else:
             descriptions.append("Something changed in an environment that you cannot access")
     return descriptions

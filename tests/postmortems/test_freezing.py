@@ -281,3 +281,12 @@ def test_api_client_can_publish_after_a_correction(incident, ian, tom, api_clien
     published = api_client_for(ian).post(f"{path}/publication", {"number": 2}).json()
     assert published["state"] == "published"
     assert not published["out_of_date"]
+
+
+def test_events_of_a_duplicate_are_labelled(incident, ian, publish):
+    postmortem = publish()
+    merge_duplicate(incident, ian)
+    resolution = f"{ian.name} resolved the incident (INC-2)"
+    assert resolution in staleness.list_changes(incident, postmortem.latest_revision)
+    revision = lifecycle.revise(postmortem, by=ian, based_on=1, changes={})
+    assert export_markdown(incident, revision).count(resolution) == 1
