@@ -9,17 +9,19 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db.models import Model, Q
+from django.db.models import Exists, Model, OuterRef, Q
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection import detections, events
-from apps.detection.correlation import Signal, exceeds_severity_gap
+from apps.detection.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
 from apps.detection.models import Alert, AlertRule
 from apps.incidents import lifecycle
+from apps.incidents.impact_history import is_published
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import ImpactChange, mark_affected_again, set_impacts
+from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
@@ -27,6 +29,7 @@ from apps.timeline.event_kinds import EventKind
 logger = logging.getLogger(__name__)
 
 REOPEN_WINDOW = timedelta(days=1)  # a repeat after this declares a new incident
+MAX_INGESTION_TIME = timedelta(minutes=1)  # from receiving an alert to changing its incident
 PAGE_INTERVAL = timedelta(minutes=15)
 MAX_PAGES_PER_INTERVAL = 5  # per incident
 
@@ -73,19 +76,55 @@ def end_previous_outages(activations: Sequence[Activation]) -> None:
 
     Only automatically declared incidents are changed, and they stay open. Call this after saving the alerts.
     """
-    incident_ids: dict[Environment, set[UUID]] = defaultdict(set)
+    alerts_by_environment: dict[Environment, list[Alert]] = defaultdict(list)
     for activation in activations:
-        if activation.previous_incident_id:
-            incident_ids[activation.rule.environment].add(activation.previous_incident_id)
-    for environment, ids in incident_ids.items():
-        incidents = Incident.objects.active().affecting(environment).filter(pk__in=ids, detected=True)
+        if not activation.is_escalation:
+            alerts_by_environment[activation.rule.environment].append(activation.alert)
+    for environment, alerts in alerts_by_environment.items():
+        is_same = Q(key__in={alert.key for alert in alerts}) | Q(alert_name__in={alert.name for alert in alerts})
+        ended_alerts = Alert.objects.filter(incident=OuterRef("pk"), environment=environment, ended_at__isnull=False)
+        previous_firings = ended_alerts.alias(alert_name=detections.ALERT_NAME).filter(is_same)
+        incidents = Incident.objects.active().affecting(environment).filter(Exists(previous_firings), detected=True)
         for incident in incidents.filter(detection__last_triggered_at=None):  # a trigger may still be met
-            # Postgres sorts a firing alert, which has no end, first.
-            last_alert = incident.alerts.filter(environment=environment).order_by("-ended_at").first()
-            if last_alert and last_alert.ended_at:
-                recovered_at = min(max(last_alert.ended_at, incident.started_at), database_now())
-                change = ImpactChange(environment, recovered=True, recovered_at=recovered_at)
-                set_impacts(incident, [change], by=SYSTEM)
+            _end_outage(incident, environment, alerts)
+
+
+def _end_outage(incident: Incident, environment: Environment, new_alerts: Sequence[Alert]) -> None:
+    """Mark the environment as recovered when the earlier alerts ended, and as affected again if the new ones joined."""
+    new_ids = [alert.pk for alert in new_alerts]
+    earlier_alerts = incident.alerts.filter(environment=environment).exclude(pk__in=new_ids)
+    last_alert = earlier_alerts.order_by("-ended_at").first()  # Postgres sorts a firing alert, which has no end, first
+    if last_alert is None or last_alert.ended_at is None:
+        return
+    now = database_now()
+    recovered_at = min(max(last_alert.ended_at, incident.started_at), now)
+    restarted_at = min(alert.began_at or now for alert in new_alerts)
+    successor = new_alerts[0].incident
+    assert successor is not None
+    has_rejoined = successor == incident
+    if has_rejoined and restarted_at - recovered_at <= CORRELATION_WINDOW:
+        return
+    if _has_evidence_of_impact(incident, recovered_at) or _understates(successor, incident):
+        return
+    set_impacts(incident, [ImpactChange(environment, recovered=True, recovered_at=recovered_at)], by=SYSTEM)
+    if has_rejoined:
+        mark_affected_again(incident, environment, by=SYSTEM)
+
+
+def _has_evidence_of_impact(incident: Incident, since: datetime) -> bool:
+    """Return whether responders treated the incident as ongoing after its alerts ended, or reported it themselves."""
+    if incident.state == IncidentState.ROLLING_BACK:
+        return True
+    if incident.impact_changed_at and incident.impact_changed_at > since + MAX_INGESTION_TIME:
+        return True
+    return incident.updates.filter(created_at__gt=since).exists() or incident.duplicates.filter(detected=False).exists()
+
+
+def _understates(successor: Incident, incident: Incident) -> bool:
+    """Return whether the status page would look healthier with `successor` in place of `incident`."""
+    if successor.severity > incident.severity:  # P0 is most severe
+        return True
+    return is_published(incident) and not is_published(successor)
 
 
 def record_alert_event(

@@ -24,7 +24,7 @@ from apps.deployments.models import Environment
 from apps.detection import alert_incidents, alert_storage, events
 from apps.detection.alert_incidents import Activation, record_alert_event
 from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
-from apps.detection.correlation import CORRELATION_WINDOW
+from apps.detection.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
 from apps.detection.detections import lock_environment
 from apps.detection.maintenance import find_maintenance
 from apps.detection.models import Alert, AlertOutcome, AlertRule
@@ -36,6 +36,7 @@ from rollback_portal.sdk.alerts import Alert as Notification
 # Alertmanager resolves an alert when Prometheus is unreachable, and later resumes it with its original start time.
 # A firing that arrives this long after the resolution is therefore not a delayed delivery.
 MAX_DELIVERY_DELAY = timedelta(seconds=30)
+STATE_LABELS = ("severity", "transition", "alarm_state")  # sources notify when one changes during a firing
 
 
 def handle_webhook(sender: object, *, connection: Connection, payload: Mapping[str, Any], **_: object) -> None:
@@ -111,6 +112,7 @@ class _Batch:
         self.rules = list_rules(connection)
         self.firing: list[Alert] = []  # to be matched against the rules
         self.restarted_keys: set[str] = set()  # alerts that began again without a resolution in between
+        self.resumed_keys: set[str] = set()  # firing alerts with a new event after hours of silence
         self.previous_firings: dict[str, Alert] = {}  # by key, for alerts whose new firing is a separate outage
         self.ongoing_incident_ids: set[UUID | None] = set()  # those with an alert that this delivery repeats
         self.activations: list[Activation] = []  # alerts that will declare, join or escalate an incident
@@ -191,6 +193,8 @@ class _Batch:
                 previous_incident_id=self._get_previous_incident_id(row),
             )
             self.activations.append(activation)
+        elif row.key in self.resumed_keys:  # this may be a new outage, so someone must look at it
+            row.page_due_at = self.now
         _set_match(row, match)
 
     def _get_previous_incident_id(self, row: Alert) -> UUID | None:
@@ -203,7 +207,7 @@ class _Batch:
     def _start_separate_firing(self, row: Alert, notification: Notification) -> None:
         """Store a new firing. If the previous one's resolution was lost, end it when it was last known to fire."""
         if row.ended_at is None:
-            row.ended_at = min(row.last_received_at, notification.at or self.now)
+            row.ended_at = min(row.last_received_at, notification.began_at or notification.at or self.now)
             row.changed_at = self.now
         self.previous_firings[row.key] = row
         self.firing.append(self._create(notification))
@@ -252,6 +256,7 @@ class _Batch:
             url=notification.url,
             began_at=notification.began_at or fired_at,
             reported_at=notification.at,
+            observed_at=notification.began_at or fired_at,
             last_received_at=self.now,
         )
         self.rows[notification.key] = row
@@ -291,6 +296,11 @@ class _Batch:
         if latest_known_time and notification.at <= latest_known_time:
             return
         row.reported_at = notification.at
+        row.observed_at = notification.began_at or notification.at
+        was_silent = _is_older(latest_known_time, notification.at - MAX_EVIDENCE_AGE)
+        has_same_start = notification.began_at == row.began_at
+        if was_silent and not has_same_start and not notification.repeats:
+            self.resumed_keys.add(row.key)
         if notification.repeats and row.began_at:
             # A source that repeats alerts sends their start time. A later start means that the alert has restarted
             # and that its resolution was never delivered.
@@ -358,11 +368,21 @@ def _parse_alerts(connection: Connection, payload: Mapping[str, Any]) -> Iterabl
 def _is_separate_outage(row: Alert, notification: Notification) -> bool:
     """Return whether the alert fires anew long after its end or, if its resolution was lost, after its last start."""
     if row.ended_at is None and not notification.repeats:
-        return False  # only a source that repeats alerts sends their start time, which reveals a lost resolution
+        return _implies_lost_resolution(row, notification)
     previous_time = row.ended_at or row.began_at
     if notification.at is None or previous_time is None:
         return False
     return notification.at - previous_time > CORRELATION_WINDOW
+
+
+def _implies_lost_resolution(row: Alert, notification: Notification) -> bool:
+    """Return whether an event for a firing alert comes too long after the previous one to be a reminder."""
+    has_changed_state = any(row.labels.get(name) != notification.labels.get(name) for name in STATE_LABELS)
+    if has_changed_state:
+        return False
+    if notification.began_at:
+        return _is_older(row.observed_at or row.reported_at, notification.began_at - MAX_EVIDENCE_AGE)
+    return notification.at is not None and _is_older(row.reported_at, notification.at - MAX_SILENCE)
 
 
 def _is_older(time: datetime | None, other_time: datetime | None) -> bool:

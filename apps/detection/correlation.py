@@ -6,7 +6,7 @@ a wrong match cannot be undone, so a signal joins only on evidence.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -16,7 +16,9 @@ from apps.incidents.states import IncidentState
 
 CORRELATION_WINDOW = timedelta(minutes=30)
 MAX_EVIDENCE_AGE = timedelta(hours=6)  # longer than Alertmanager's default repeat interval of four hours
+MAX_SILENCE = timedelta(hours=25)  # allows for a source that renotifies daily
 MAX_SEVERITY_GAP = 1
+MIN_FLAPPING_INCIDENTS = 2  # an alert with this many open incidents is flapping
 
 
 @dataclass(frozen=True)
@@ -44,9 +46,11 @@ class Candidate:
     other_alert_joined_at: datetime | None = None  # when the newest of those arrived
 
 
-def select_incident(signal: Signal, candidates: Iterable[Candidate], now: datetime) -> Incident | None:
+def select_incident(signal: Signal, candidates: Sequence[Candidate], now: datetime) -> Incident | None:
     """Return the incident to join. Prefer one that has the same signal, then the most severe, then the newest."""
     matches = [candidate for candidate in candidates if _is_same_problem(signal, candidate, now)]
+    if not matches:
+        return _select_for_flapping_alert(candidates, now)
     exact_matches = [candidate for candidate in matches if _has_same_signal(signal, candidate, now)]
     incidents = [candidate.incident for candidate in exact_matches or matches]
     return min(incidents, key=lambda incident: (incident.severity, -incident.number), default=None)
@@ -56,6 +60,21 @@ def exceeds_severity_gap(signal_severity: str, incident_severity: str) -> bool:
     """Return whether the signal is too severe for the incident, such as a P1 alert for a P3 incident."""
     gap = Severity.values.index(incident_severity) - Severity.values.index(signal_severity)
     return gap > MAX_SEVERITY_GAP
+
+
+def _select_for_flapping_alert(candidates: Sequence[Candidate], now: datetime) -> Incident | None:
+    """Return the newest incident of an alert that keeps returning, so that it does not declare one each time."""
+    last_seen_times = {}
+    for candidate in candidates:
+        last_seen_at = max(filter(None, [candidate.same_alert_firing_at, candidate.same_alert_ended_at]), default=None)
+        if last_seen_at and candidate.incident.detected:
+            last_seen_times[candidate.incident] = last_seen_at
+    if len(last_seen_times) < MIN_FLAPPING_INCIDENTS:
+        return None
+    incident = max(last_seen_times, key=lambda incident: incident.number)
+    is_recent = last_seen_times[incident] >= now - MAX_SILENCE
+    is_recovering = incident.state == IncidentState.MONITORING  # the status page would not show the new outage
+    return incident if is_recent and not is_recovering else None
 
 
 def _is_same_problem(signal: Signal, candidate: Candidate, now: datetime) -> bool:

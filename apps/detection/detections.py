@@ -21,6 +21,7 @@ from apps.incidents.scope_changes import mark_affected_again
 from apps.timeline.audit_log import SYSTEM, record_event
 
 USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked to the incident
+ALERT_NAME = Coalesce(KT("labels__alertname"), "title", output_field=TextField())
 MAX_BACKDATING = timedelta(days=1)  # an earlier start time is replaced with the current time
 MAX_DESCRIPTION_LENGTH = 500
 
@@ -51,7 +52,7 @@ def _load_candidate(incident: Incident, environment: Environment, signal: Signal
     is_same = has_same_key | Q(alert_name__in=signal.alert_names)
     is_firing = Q(ended_at=None)
     alerts = Alert.objects.filter(incident=incident, environment=environment)
-    alerts = alerts.annotate(alert_name=Coalesce(KT("labels__alertname"), "title", output_field=TextField()))
+    alerts = alerts.annotate(alert_name=ALERT_NAME)
     alert_times = alerts.aggregate(
         same_alert_firing_at=Max("last_received_at", filter=is_same & is_firing),
         same_alert_ended_at=Max("ended_at", filter=is_same),

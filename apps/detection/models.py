@@ -91,6 +91,7 @@ class Alert(OrganisationRow):
     began_at = models.DateTimeField(null=True)
     ended_at = models.DateTimeField(null=True)
     reported_at = models.DateTimeField(null=True)  # of the newest notification; older ones are stale
+    observed_at = models.DateTimeField(null=True)  # the start or event time that the newest firing notification gave
     page_due_at = models.DateTimeField(null=True)
     paged_at = models.DateTimeField(null=True)
 

@@ -33,6 +33,8 @@ from apps.deployments.models import Environment
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition
@@ -40,6 +42,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.approval_rules import needs_other_approvers
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 APPROVAL_KIND = "rollback.standing"
@@ -212,11 +215,27 @@ def start_rollback(proposal: Proposal) -> None:
     rollback = proposal.rollback
     pre_approval = proposal.pre_approval
     assert pre_approval is not None
-    if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
+    if Rollback.objects.filter(build_incident_filter(rollback.incident_id), approved_at__isnull=False).exists():
         raise ApplicationError("A rollback has already run for this incident.")
     if rollback.revision.playbook.file_deleted_at:
         raise ApplicationError("The playbook was deleted in Git.")
+    _check_other_incidents(rollback)
     grant_start(rollback, pre_approval)
+
+
+def _check_other_incidents(rollback: Rollback) -> None:
+    """Raise `ApplicationError` if another open incident, which may be the same problem, rules out an automatic start.
+
+    The message does not name that incident, because its readers may not be allowed to see it.
+    """
+    incident = rollback.incident
+    approved_runs = Rollback.objects.filter(environment=rollback.environment_id, approved_at__isnull=False)
+    for other in Incident.objects.active().affecting(rollback.environment_id).exclude(pk=incident.pk):
+        if approved_runs.filter(build_incident_filter(other.pk)).exists():
+            raise ApplicationError("A rollback has already run for another open incident in this environment.")
+        severity = min(incident.severity, other.severity)  # P0 is most severe
+        if needs_other_approvers(rollback, severity, incident.impacts | other.impacts):
+            raise ApplicationError("Another open incident in this environment requires different approvers.")
 
 
 def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:

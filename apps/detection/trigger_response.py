@@ -11,6 +11,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from django.db import IntegrityError, transaction
+from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
@@ -18,6 +19,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.detection import conflict_of_interest, events, pre_approvals
+from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
 from apps.detection.failed_verifications import VerificationFailure, find_live_failure, resolve_failure_target
 from apps.detection.models import PreApproval, Proposal, Watch
@@ -27,7 +29,7 @@ from apps.detection.verification.baseline import began_during_outage, follows_fa
 from apps.detection.verification.models import PUBLIC_URL_SOURCE
 from apps.detection.verification.sampling import METRIC_ROLES
 from apps.detection.verification.source_changes import find_last_change
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks import proposals
@@ -161,9 +163,16 @@ def _describe_doubt(environment: Environment, failure: VerificationFailure) -> s
 
 
 def _is_already_handled(watch: Watch, since: datetime) -> bool:
-    """Return True if a rollback was proposed for this release, or an incident was resolved during the breach."""
+    """Return True if a rollback was proposed for this release, or an incident was resolved during the breach.
+
+    An incident that was too minor for the trigger to join does not count.
+    """
+    if watch.proposals.filter(release=watch.environment.rollback_source()).exists():
+        return True
+    severities = [severity for severity in Severity.values if not exceeds_severity_gap(watch.severity, severity)]
+    is_comparable = Q(severity__in=severities) | Q(detection__severity__in=severities)
     resolved_incidents = Incident.objects.unmerged().affecting(watch.environment).filter(resolved_at__gte=since)
-    return watch.proposals.filter(release=watch.environment.rollback_source()).exists() or resolved_incidents.exists()
+    return resolved_incidents.filter(is_comparable | Q(detection__last_triggered_at__gte=since)).exists()
 
 
 def _has_pending_rollback(environment: Environment) -> bool:

@@ -20,6 +20,8 @@ from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, Impac
 from apps.incidents.open_periods import OpenPeriod, get_open_periods
 from apps.timeline.models import Visibility
 
+MAX_LEAD_UP = timedelta(hours=6)  # an internal P2 that is older was not just the beginning of an outage
+
 
 @dataclass(frozen=True)
 class ImpactPeriod:
@@ -109,16 +111,21 @@ def is_published(incident: Incident) -> bool:
 def list_past_periods(incident: Incident, until: datetime, *, becomes_visible: bool = False) -> list[ImpactPeriod]:
     """Return the periods up to `until`, for storing.
 
-    Unpublished time is marked as internal if the incident now `becomes_visible`, or if it was only a P3. Otherwise a
+    Unpublished time is marked as internal if the incident now `becomes_visible`, or if it was minor. Otherwise a
     later public update discloses it, because an outage is usually announced after it began.
     """
     periods = _clip(list_periods(incident), incident.started_at, until)
     if is_published(incident):
         return periods
     return [
-        replace(period, is_internal=True) if becomes_visible or period.severity == Severity.P3 else period
+        replace(period, is_internal=True) if becomes_visible or _was_minor(period, until) else period
         for period in periods
     ]
+
+
+def _was_minor(period: ImpactPeriod, now: datetime) -> bool:
+    is_old = now - period.since > MAX_LEAD_UP
+    return period.severity == Severity.P3 or (period.severity == Severity.P2 and is_old)
 
 
 def checkpoint(incident: Incident, *, becomes_visible: bool = False) -> None:
@@ -135,8 +142,13 @@ def backdate(incident: Incident, since: datetime) -> None:
 
 
 def correct_start(incident: Incident) -> None:
-    """Make the first public impact begin at the incident's corrected start time."""
-    periods = [period for period in _load(incident) if not period.is_internal]
+    """Make the first public impact begin at the corrected start time, unless a lesser internal problem came first."""
+    stored_periods = _load(incident)
+    periods = [period for period in stored_periods if not period.is_internal]
+    peak_severity = min([incident.severity, *(period.severity for period in periods)])  # P0 is most severe
+    remaining_periods = _clip(stored_periods, incident.started_at, None)
+    if any(period.is_internal and period.severity > peak_severity for period in remaining_periods):
+        periods = stored_periods
     if not periods:
         save(incident, [], changed_at=None)
         return

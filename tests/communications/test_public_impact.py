@@ -135,3 +135,21 @@ def test_edit_form_backdates_the_current_impact(open_status_page, environment, i
     times = dict.fromkeys(["started_at", "impact_started_at"], START.isoformat())
     assert browser.post(url, {"title": incident.title, "externally_visible": "on", **times}).status_code == 302
     assert get_entry(open_status_page).since == START
+
+
+@pytest.mark.parametrize(("age", "is_disclosed"), [(HOUR, True), (4 * DAY, False)])
+def test_first_update_discloses_only_a_recent_p2(open_status_page, environment, ian, age, is_disclosed):
+    incident = IncidentFactory(environment=environment, severity="P2", started_at=timezone.now() - age)
+    incident = lifecycle.change_severity(incident, by=ian, severity="P1")
+    post_update(incident, by=ian, audience="public", text="Payments fail.")
+    expected_start = incident.started_at if is_disclosed else incident.impact_changed_at
+    assert get_entry(open_status_page).started_at == expected_start
+
+
+@pytest.mark.parametrize("shift", [HOUR, -HOUR])
+def test_correcting_an_internal_start_does_not_backdate_a_merged_outage(open_status_page, environment, ian, shift):
+    typo = IncidentFactory(environment=environment, severity="P3", started_at=START)
+    outage = IncidentFactory(environment=environment, externally_visible=True)
+    survivor = merging.merge(outage, typo, by=ian)
+    corrections.correct(survivor, by=ian, started_at=START + shift)
+    assert get_entry(open_status_page).started_at == outage.started_at

@@ -117,6 +117,13 @@ def test_resolved_incident_moves_to_history(client, open_status_page, incident, 
     assert html.index("Past incidents") < html.index("Links fail.")
 
 
+@pytest.fixture
+def stable_etag(monkeypatch):
+    """Turn off the ETag's periodic change, which could fall between two requests."""
+    monkeypatch.setattr("apps.communications.views.public_page.MAX_MEASUREMENT_AGE_SECONDS", float("inf"))
+
+
+@pytest.mark.usefixtures("stable_etag")
 def test_page_is_publicly_cacheable_with_etag(client, open_status_page, incident):
     first_response = client.get(PAGE)
     assert "public" in first_response["Cache-Control"]
@@ -125,6 +132,7 @@ def test_page_is_publicly_cacheable_with_etag(client, open_status_page, incident
 
 
 @pytest.mark.django_db(transaction=True)
+@pytest.mark.usefixtures("stable_etag")
 def test_new_update_changes_etag(client, open_status_page, incident, ian):
     first_response = client.get(PAGE)
     post_update(incident, by=ian, audience="public", text="Links fail.")
@@ -201,6 +209,7 @@ def test_open_page_refreshes_within_a_minute(open_status_page, incident, ian, se
         expect(reader.get_by_text("Links may not open.")).to_be_visible()
 
 
+@pytest.mark.usefixtures("stable_etag")
 def test_notice_json_is_public_cacheable_and_cors_enabled(client, open_status_page, incident, ian):
     initial_response = client.get(f"{PAGE}notice.json")
     assert (initial_response.json()["state"], initial_response.json()["incidents"]) == ("unknown", [])

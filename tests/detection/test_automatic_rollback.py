@@ -5,6 +5,9 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+import pytest
+
+from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.checks.models import ProbeRound
 from apps.communications.models import Notification
 from apps.communications.notifications import alert_paging
@@ -16,14 +19,18 @@ from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
+from apps.incidents import merging
 from apps.incidents.health import get_health
 from apps.incidents.models import Incident
+from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.webhook_delivery import post_webhook
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
@@ -170,3 +177,45 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
     ProbeRound.objects.all().delete()
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now())
     assert get_health(environment).state == "unmeasured"
+
+
+@pytest.mark.parametrize("is_resolved", [False, True])
+def test_minor_incident_does_not_prevent_an_automatic_start(calm_scenario, watch, is_resolved):
+    pre_approve(calm_scenario, watch)
+    typo = IncidentFactory(environment=calm_scenario.environment, severity="P3", externally_visible=True)
+    [trigger] = watches.list_triggers(watch)
+    watches.set_mode(watch, by=calm_scenario.rae, key=get_trigger_key(trigger), mode="off")
+    file_reports(calm_scenario)
+    poll_watch_now(watch)  # the breach begins
+    if is_resolved:
+        incidents.resolve(typo, by=calm_scenario.rae, anyway=True)
+    Watch.objects.update(modes={})
+    for _ in range(2):
+        poll_watch_now(watch)
+    assert Rollback.objects.get().state == "queued"
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_rollback_for_another_open_incident_prevents_an_automatic_start(calm_scenario, watch, is_merged):
+    pre_approve(calm_scenario, watch)
+    calm_scenario.incident = IncidentFactory(environment=calm_scenario.environment, severity="P3")
+    rollback = calm_scenario.approve(calm_scenario.propose(ONLY_HOSTING))
+    rollbacks.cancel(rollback, by=calm_scenario.rae, reason="Not safe")
+    calm_scenario.run(rollback)
+    if is_merged:
+        survivor = IncidentFactory(environment=calm_scenario.environment)
+        merging.merge(calm_scenario.incident, survivor, by=calm_scenario.rae)
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Proposal.objects.get().rollback.state == "awaiting_approval"
+
+
+def test_approvers_of_another_open_incident_prevent_an_automatic_start(calm_scenario, watch):
+    PersonFactory(organisation=calm_scenario.organisation, roles=["security-specialist"])
+    create_missing_rules(calm_scenario.organisation)
+    pre_approve(calm_scenario, watch)
+    leak = IncidentFactory(environment=calm_scenario.environment, severity="P3")
+    incidents.set_privacy_risk(leak, by=calm_scenario.rae, at_risk=True, reason="Addresses were shown")
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.communications.updates.lifecycle import post_update
+from apps.deployments.models import Environment
+from apps.detection.alerts import ingest_alerts
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert, IncidentDetection
-from apps.incidents import impact_history, lifecycle, merging, scope
+from apps.incidents import corrections, impact_history, lifecycle, merging, scope
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.alerts import Alert as AlertEvent
 from tests.accounts.factories import PersonFactory
 from tests.detection.support.alert_state import notify
 from tests.detection.support.alerts import create_rule, environment, source
@@ -35,8 +39,21 @@ def advance_time(duration):
     """Move all incidents and alerts into the past."""
     incident_fields = ("started_at", "declared_at", "impact_changed_at")
     Incident.objects.unmerged().update(**{name: F(name) - duration for name in incident_fields})
-    alert_fields = ("began_at", "ended_at", "reported_at", "received_at", "last_received_at")
+    alert_fields = ("began_at", "ended_at", "reported_at", "observed_at", "paged_at", "received_at", "last_received_at")
     Alert.objects.update(**{name: F(name) - duration for name in alert_fields})
+    for incident in Incident.objects.unmerged().exclude(impact_history=[]):
+        for period in incident.impact_history:
+            for name in ("since", "until"):
+                period[name] = (datetime.fromisoformat(period[name]) - duration).isoformat()
+        incident.save(update_fields=["impact_history"])
+
+
+def send_event(source, *, key="down", fires=True, began_at=None, **labels):
+    """Deliver an event from a source that dates each notification, and return the stored alert."""
+    labels = {"severity": "critical", **labels}
+    event = AlertEvent(key, "Down", fires, labels, began_at=began_at, at=timezone.now())
+    (alert,) = ingest_alerts(source, [event])
+    return Alert.objects.get(pk=alert.pk)
 
 
 @pytest.mark.parametrize("kind", ["alert", "trigger"])
@@ -168,3 +185,75 @@ def test_survivor_takes_the_progress_of_its_duplicate(environment, commander, ca
         billing = create_production_environment(environment.organisation, slug="billing")
         scope.add_environments(survivor, [billing], by=commander)
     assert merging.merge(duplicate, survivor, by=commander).state == state
+
+
+@pytest.mark.parametrize(
+    ("timestamp", "hours", "is_separate", "pages"),
+    [
+        ("current", 1, False, False),
+        ("current", 7, True, True),
+        ("original", 72, False, False),
+        ("missing", 4, False, False),
+        ("missing", 24, False, True),
+        ("missing", 72, True, True),
+    ],
+)
+def test_trigger_event_after_silence(source, timestamp, hours, is_separate, pages):
+    first = send_event(source)
+    advance_time(hours * HOUR)
+    first.refresh_from_db()
+    timestamps = {"current": timezone.now(), "original": first.began_at, "missing": None}
+    second = send_event(source, began_at=timestamps[timestamp])
+    assert (second.incident != first.incident) == is_separate
+    assert bool(second.page_due_at or second.paged_at > first.paged_at) == pages
+    (period,) = impact_history.list_periods(first.incident)
+    assert period.until == (first.last_received_at if is_separate else None)
+
+
+def test_reminders_and_state_changes_continue_the_outage(source):
+    for _ in range(4):
+        send_event(source, began_at=timezone.now())
+        advance_time(4 * HOUR)
+    advance_time(9 * HOUR)
+    send_event(source, began_at=timezone.now(), transition="warn")
+    assert Alert.objects.get().ended_at is None
+
+
+@pytest.mark.parametrize("keys", ["aaaaa", "abcde"])
+def test_flapping_alert_pages_and_keeps_its_gaps_without_a_flood_of_incidents(source, keys):
+    for key in keys:
+        advance_time(HOUR)
+        alert = send_event(source, key=key)
+        assert alert.paged_at or alert.page_due_at
+        send_event(source, key=key, fires=False)
+    first, second = Incident.objects.order_by("number")
+    assert [period.until is None for period in impact_history.list_periods(first)] == [False]
+    assert [period.until is None for period in impact_history.list_periods(second)] == [False, False, False, True]
+
+
+@pytest.mark.parametrize("change", ["published", "raised", "merged", "updated"])
+def test_returning_alert_does_not_end_an_outage_that_responders_reported(environment, source, commander, change):
+    incident = send_event(source).incident
+    if change == "published":
+        corrections.correct(incident, by=commander, externally_visible=True)
+    elif change == "raised":
+        lifecycle.change_severity(incident, by=commander, severity="P0")
+    elif change == "merged":
+        merging.merge(IncidentFactory(environment=environment), incident, by=commander)
+    send_event(source, fires=False)
+    advance_time(HOUR)
+    if change == "updated":
+        post_update(incident, by=commander, audience="internal", text="Payments still fail.")
+    assert send_event(source).incident != incident
+    assert [row.recovered_at for row in scope.list_affected(incident)] == [None]
+
+
+def test_returning_alert_ends_only_its_environment_even_if_another_is_archived(environment, source):
+    incident = send_event(source).incident
+    billing = create_production_environment(environment.organisation, slug="billing")
+    scope.add_environments(incident, [billing], by=SYSTEM)
+    Environment.objects.filter(pk=billing.pk).update(archived_at=timezone.now())
+    advance_time(72 * HOUR)
+    send_event(source)
+    rows = scope.list_affected(Incident.objects.get(pk=incident.pk))
+    assert [row.recovered_at is None for row in rows] == [False, True]

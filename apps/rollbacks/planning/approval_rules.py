@@ -305,29 +305,32 @@ def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str])
     return any(rule.rule_id in step_rule_ids for rule in policy_decision.considered)
 
 
-def get_outdated_reason(rollback: Rollback) -> str:
-    """Explain that the incident was reassessed and needs different approvers, or return ""."""
-    incident = rollback.incident
+def needs_other_approvers(rollback: Rollback, severity: str, impacts: frozenset[str]) -> bool:
+    """Return whether the run would need different approvers if its incident had this severity and these impacts."""
     stored_rule = rollback.approval_request.rule
     decided_by = stored_rule.get("decided_by")  # records the situation for which the rule was selected
     if decided_by is None:
-        return ""
+        return False
     stored_situation = decided_by["situation"]
-    severity_changed = stored_situation["severity"] != incident.severity
     stored_incident_impacts = INCIDENT_IMPACTS.intersection(stored_situation["impacts"])
-    impacts_changed = stored_incident_impacts != incident.impacts
-    if not (severity_changed or impacts_changed):
-        return ""
+    if stored_situation["severity"] == severity and stored_incident_impacts == impacts:
+        return False
 
-    # Evaluate the rules again for the incident as it is now.
-    default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, incident.severity)
+    default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, severity)
     plan_impacts = _get_plan_impacts(load_plan(rollback), position=None)
     old_situation = Situation.from_json(stored_situation)
-    new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
+    new_situation = replace(old_situation, severity=severity, impacts=impacts | plan_impacts)
     current_rule = evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
-    if get_effective_terms(current_rule) == get_effective_terms(stored_rule):
+    return get_effective_terms(current_rule) != get_effective_terms(stored_rule)
+
+
+def get_outdated_reason(rollback: Rollback) -> str:
+    """Explain that the incident was reassessed and needs different approvers, or return ""."""
+    incident = rollback.incident
+    if not needs_other_approvers(rollback, incident.severity, incident.impacts):
         return ""
-    change_text = f"is now {incident.severity}" if severity_changed else "was reassessed"
+    stored_severity = rollback.approval_request.rule["decided_by"]["situation"]["severity"]
+    change_text = "was reassessed" if stored_severity == incident.severity else f"is now {incident.severity}"
     return f"{incident.reference} {change_text}, so the required approvers have changed"
 
 

@@ -17,7 +17,9 @@ class DatadogWebhookScheme(SharedSecretScheme):
 
     def alerts(self, payload: Mapping[str, object]) -> Sequence[Alert]:
         """Return the monitor's alert, with its scope tags as labels."""
-        transition = clean_text(payload.get("transition")).lower().removeprefix("re-")  # Re-Warn repeats Warn
+        transition = clean_text(payload.get("transition")).lower()
+        is_reminder = transition.startswith("re-") or transition == "renotify"
+        transition = transition.removeprefix("re-")  # Re-Warn repeats Warn
         date = clean_text(payload.get("date"))
         labels: list[tuple[str, object]] = []
         for tag in clean_text(payload.get("scope"), 1000).split(","):
@@ -31,6 +33,6 @@ class DatadogWebhookScheme(SharedSecretScheme):
             fires=bool(transition) and transition != RECOVERED_TRANSITION,
             labels=labels,
             url=payload.get("link"),
-            began_at=date,
+            began_at=None if is_reminder else date,
             at=date,
         )
