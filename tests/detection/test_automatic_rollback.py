@@ -14,7 +14,7 @@ from apps.communications.notifications import alert_paging
 from apps.communications.notifications.delivery import deliver_due
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
-from apps.detection import alert_rules, verdicts, watches
+from apps.detection import alert_rules, events, verdicts, watches
 from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
@@ -197,17 +197,18 @@ def test_minor_incident_does_not_prevent_an_automatic_start(calm_scenario, watch
 
 @pytest.mark.parametrize("is_merged", [False, True])
 def test_rollback_for_another_open_incident_prevents_an_automatic_start(calm_scenario, watch, is_merged):
-    pre_approve(calm_scenario, watch)
     calm_scenario.incident = IncidentFactory(environment=calm_scenario.environment, severity="P3")
-    rollback = calm_scenario.approve(calm_scenario.propose(ONLY_HOSTING))
+    rollback = calm_scenario.approve(calm_scenario.propose(WATCHED_PLAYBOOK.replace("Share links", "Links")))
     rollbacks.cancel(rollback, by=calm_scenario.rae, reason="Not safe")
     calm_scenario.run(rollback)
+    pre_approve(calm_scenario, Watch.objects.get())
     if is_merged:
         survivor = IncidentFactory(environment=calm_scenario.environment)
         merging.merge(calm_scenario.incident, survivor, by=calm_scenario.rae)
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert Proposal.objects.get().rollback.state == "awaiting_approval"
+    assert "already run" in Event.objects.get(kind=events.AUTO_START_DENIED.name).text
 
 
 def test_approvers_of_another_open_incident_prevent_an_automatic_start(calm_scenario, watch):

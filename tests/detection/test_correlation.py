@@ -153,9 +153,9 @@ def test_both_incidents_suggest_the_merge(environment, source, commander, api_cl
     for incident, other in ((typo, outage), (outage, typo)):
         (suggestion,) = api.get(f"/incidents/{incident.pk}").json()["merge_suggestions"]
         assert suggestion["reference"] == other.reference
-        preview_url = f"{reverse('incidents:merge', args=[incident.pk])}?into={other.pk}"
+        preview_url = f"{reverse('incidents:merge', args=[typo.pk])}?into={outage.pk}"
         assert preview_url in browser.get(incident.get_absolute_url()).text
-        assert browser.get(preview_url).context["preview"].survivor == other
+        assert browser.get(preview_url).context["preview"].survivor == outage
 
 
 def test_hidden_incidents_and_environments_are_not_disclosed(environment, api_client_for):
@@ -257,3 +257,11 @@ def test_returning_alert_ends_only_its_environment_even_if_another_is_archived(e
     send_event(source)
     rows = scope.list_affected(Incident.objects.get(pk=incident.pk))
     assert [row.recovered_at is None for row in rows] == [False, True]
+
+
+def test_different_alert_joins_and_pages_just_after_the_first_resolved(source):
+    started_at = timezone.now()
+    notify(source, "Search is slow", since=started_at)
+    notify(source, "Search is slow", since=started_at, until=timezone.now())
+    notify(source, "Payments are down", since=timezone.now())
+    assert Incident.objects.get().alerts.get(ended_at=None).page_due_at <= timezone.now()
