@@ -394,8 +394,15 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     reason_suffix = f": {reason}" if reason else ""
     # A reader of the event may have access to the primary environment only.
     primary_only = Visibility(environments=frozenset({incident.environment_id}))
-    details = {"left_open": list_open_titles(incident, primary_only), "left_open_count": open_count}
-    record_event(events.CLOSED, incident, details, by=by, incident=incident, because=reason_suffix)
+    record_event(
+        events.CLOSED,
+        incident,
+        by=by,
+        incident=incident,
+        because=reason_suffix,
+        left_open=list_open_titles(incident, primary_only),
+        left_open_count=open_count,
+    )
     return incident
 
 
