@@ -19,6 +19,7 @@ from apps.communications.chat_models import (
 from apps.communications.device_models import Device
 from apps.communications.maintenance_models import Maintenance, MaintenanceComponent, PendingMaintenance
 from apps.communications.page_models import Page, PageLevel, PageState
+from apps.communications.recipient_models import NotifiedRecipient, NotifiedStatus
 from apps.communications.status_page_models import Component, DailyCheckSummary, StatusPage, StatusPageLogo
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
@@ -40,6 +41,8 @@ __all__ = [
     "MaintenanceComponent",
     "MentionPolicy",
     "Notification",
+    "NotifiedRecipient",
+    "NotifiedStatus",
     "Page",
     "PageLevel",
     "PageState",
@@ -358,7 +361,7 @@ class SubscribedComponent(OrganisationRow):
 
 
 class NotifiedIncident(OrganisationRow):
-    """Records that a subscriber was emailed about an incident, so that they also get its resolution."""
+    """Superseded by `NotifiedRecipient`. The previous version still writes to this table during an upgrade."""
 
     subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
     incident = TenantForeignKey("incidents.Incident", related_name="+")

@@ -153,7 +153,7 @@ Manage your subscription or unsubscribe:
 EMAIL_NEXT_UPDATE = "Next update by {time}."
 EMAIL_STATUS_PAGE = "Status page:\n{page}"
 
-# Notices to past recipients. "Listed", because removing a component from the page does not end its impact.
+# Notices to past recipients.
 WITHDRAWN = "No longer listed as affecting you"
 REINSTATED = "Affecting you again"
 INCIDENT_WITHDRAWN_BODY = "This incident is no longer listed as affecting you or the services that you follow."

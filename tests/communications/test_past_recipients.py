@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 from importlib import import_module
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 from django.db import connection
@@ -15,11 +16,17 @@ from apps.approvals.models import Rule
 from apps.communications.chat import incident_channels, live_messages
 from apps.communications.maintenance import lifecycle as maintenance_lifecycle
 from apps.communications.maintenance.publishing import Announcement
-from apps.communications.models import Maintenance, Notification, NotifiedIncident, StatusPage
+from apps.communications.models import (
+    Maintenance,
+    Notification,
+    NotifiedIncident,
+    NotifiedRecipient,
+    StatusPage,
+    Subscription,
+)
 from apps.communications.notifications import dispatcher, incident_notices, scope_announcements, stopped_runs
 from apps.communications.notifications.personal_messages import RecipientChannels
 from apps.communications.notifications.routes import create_route, retire_route
-from apps.communications.recipient_models import NotifiedRecipient
 from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, WITHDRAWN
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.subscribers import maintenance_notifications, subscriptions
@@ -28,6 +35,7 @@ from apps.communications.updates.lifecycle import post_update
 from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Client
+from apps.incidents.scope_changes import ImpactChange
 from tests.communications.support.paging_routes import pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -40,6 +48,7 @@ from tests.communications.support.subscribing import (
     organisation,
 )
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.incidents.support.scope import create_member
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.statuspage import get_page
 
@@ -123,6 +132,12 @@ def publish(incident, by, audience="public"):
     run_tasks()
 
 
+def backfill():
+    NotifiedRecipient.objects.all().delete()
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.communications.migrations.0015_notified_recipients").BACKFILL_SQL)
+
+
 def list_replies(chat):
     replies = Notification.objects.filter(connection=chat, live_message=None, update=None, state="delivered")
     return list(replies.order_by("created_at").values_list("text", flat=True))
@@ -153,12 +168,6 @@ def test_closing_the_page_withdraws_nothing_but_cancellation_is_sent(maintenance
     run_tasks()
     maintenance_lifecycle.cancel(maintenance, by=ian)
     assert inbox() == ["Scheduled maintenance", "Investigating", "Maintenance cancelled"]
-
-
-def test_removing_a_component_notifies_its_subscribers(maintenance, incident, api_environment, ian, amy, mail, inbox):
-    publish(incident, ian)
-    public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
-    assert inbox()[2:] == [WITHDRAWN, WITHDRAWN]
 
 
 def test_recipients_follow_moves_resolutions_and_reopening(ada, rule, incident, environment, billing, ian, inbox):
@@ -269,11 +278,13 @@ def test_unsubscribing_cancels_queued_and_later_emails(maintenance, ada, ian, in
     assert all(inbox(address) == ["Maintenance cancelled"] for address in others)
 
 
-def test_notice_does_not_bypass_approval(ada, rule, incident, billing, ian, inbox):
+@pytest.mark.parametrize("is_scoped", [True, False])
+def test_notice_does_not_bypass_approval(ada, rule, incident, billing, ian, inbox, is_scoped):
     publish(incident, ian)
     Rule.objects.create(
         organisation=ian.organisation,
         name="Review",
+        service=incident.service if is_scoped else None,
         kinds=["message.external"],
         required_approvers={"all_of": ["founder"]},
     )
@@ -346,8 +357,71 @@ def test_migration_backfills_the_previous_versions_recipients(maintenance, incid
     NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
     records = NotifiedRecipient.objects.values_list("incident", "maintenance", "subscription", "route", "status")
     expected = set(records.all())
-    NotifiedRecipient.objects.all().delete()
-    with connection.cursor() as cursor:
-        cursor.execute(import_module("apps.communications.migrations.0015_notified_recipients").BACKFILL_SQL)
+    backfill()
     assert len(expected) == 4
     assert set(records.all()) == expected
+
+
+def test_revising_maintenance_on_a_closed_page_withdraws_nothing(maintenance, ian, inbox):
+    StatusPage.objects.update(open=False)
+    revise(maintenance, ian, text="It takes longer.")
+    maintenance_lifecycle.cancel(maintenance, by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Scheduled maintenance", "Maintenance cancelled"]
+
+
+def test_unlisted_component_is_still_affected(maintenance, incident, api_environment, billing, ian, amy, mail, inbox):
+    scope.add_environments(incident, [billing], by=ian)
+    publish(incident, ian)
+    public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
+    scope_changes.remove_environment(incident, billing, by=ian)
+    assert inbox()[2:] == []
+    lifecycle.resolve(incident, by=ian)
+    maintenance_lifecycle.cancel(maintenance, by=ian)
+    assert inbox()[2:] == ["Resolved", "Maintenance cancelled"]
+
+
+@pytest.mark.parametrize("stays_affected", [True, False])
+def test_follower_who_loses_access_is_told_only_if_unaffected(incident, billing, ian, inbox, stays_affected):
+    follower = create_member(incident.service)
+    subscriptions.follow_incident(incident, by=follower)
+    if stays_affected:
+        scope.add_environments(incident, [billing], by=ian)
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    assert inbox(follower.email)[1:] == ([] if stays_affected else [WITHDRAWN])
+
+
+def test_recovered_environment_is_not_affected_again(ada, rule, incident, environment, billing, ian, inbox):
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    run_tasks()
+    scope_changes.set_impacts(incident, [ImpactChange(environment, recovered=True)], by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN]
+    scope_changes.mark_affected_again(incident, environment, by=ian)
+    assert inbox()[2:] == inbox(SUPPORT)[2:] == [REINSTATED]
+
+
+def test_upgrade_sends_nothing_about_an_earlier_move(ada, rule, incident, billing, ian, inbox):
+    publish(incident, ian)
+    scope_changes.move(incident, billing, by=ian)
+    corrections.correct(incident, by=ian, title="canary")
+    NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
+    backfill()
+    assert inbox() == inbox(SUPPORT) == ["Investigating"]
+    lifecycle.resolve(incident, by=ian)
+    assert inbox() == inbox(SUPPORT) == ["Investigating", "Resolved"]
+    assert rule.notifications.latest("created_at").subject == f"Resolved: {incident.title}"
+
+
+def test_unchanged_topics_are_not_due(maintenance, incident, ian):
+    publish(incident, ian)
+    assert not incident_notices.get_incidents_to_reconcile().exists()
+    assert not maintenance_notifications.get_maintenance_to_reconcile().exists()
+
+
+def test_subscribers_who_need_no_notice_are_not_loaded(ada, incident, billing, ian):
+    publish(incident, ian)
+    scope.add_environments(incident, [billing], by=ian)
+    with patch.object(Subscription, "from_db", wraps=Subscription.from_db) as load:
+        assert incident_notices.notify_past_recipients() == 0
+    load.assert_not_called()

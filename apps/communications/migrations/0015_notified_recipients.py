@@ -53,15 +53,19 @@ ALTER TABLE communications_notifiedrecipient
 """
 
 # The subscribers of maintenance were not recorded, so assume those who follow it and had confirmed by its last revision.
+# A rule keeps the title from its last subject. `notified_at` is now, so that earlier changes cause no notices.
 BACKFILL_SQL = """
 INSERT INTO communications_notifiedrecipient
        (id, organisation_id, incident_id, subscription_id, route_id, status, title, notified_at)
 SELECT gen_random_uuid(), incident.organisation_id, incident.id, recipient.subscription_id, recipient.route_id,
-       CASE WHEN survivor.resolved_at IS NULL THEN 'affected' ELSE 'ended' END, incident.title, now()
-  FROM (SELECT incident_id, subscription_id, NULL::uuid AS route_id FROM communications_heard
-        UNION
-        SELECT incident_id, NULL, route_id FROM communications_notice
-         WHERE route_id IS NOT NULL AND update_id IS NOT NULL) recipient
+       CASE WHEN survivor.resolved_at IS NULL THEN 'affected' ELSE 'ended' END,
+       COALESCE(recipient.title, incident.title), now()
+  FROM (SELECT incident_id, subscription_id, NULL::uuid AS route_id, NULL AS title FROM communications_heard
+        UNION ALL
+        SELECT incident_id, NULL, route_id, substring((array_agg(subject ORDER BY created_at DESC))[1] FROM ': (.+)')
+          FROM communications_notice
+         WHERE route_id IS NOT NULL AND update_id IS NOT NULL
+         GROUP BY incident_id, route_id) recipient
   JOIN incidents_incident incident ON incident.id = recipient.incident_id
   JOIN incidents_incident survivor ON survivor.id = COALESCE(incident.merged_into_id, incident.id);
 

@@ -1,6 +1,7 @@
 """Notifies an incident's past recipients when their latest message is no longer true and no update says so.
 
-It compares the recorded recipients with the current ones, so it does not depend on what caused the difference.
+A notice needs a change to the incident since the recipient's latest message. Changes to the status page, a subscription
+or a role say nothing about the impact.
 """
 
 from __future__ import annotations
@@ -15,30 +16,40 @@ from django.db.models.functions import Now
 
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import status_labels
-from apps.communications.models import Notification, Route, StatusPage, Subscription, Update
+from apps.communications.models import (
+    Notification,
+    NotifiedRecipient,
+    NotifiedStatus,
+    Route,
+    Subscription,
+    Update,
+)
 from apps.communications.notifications.notices import Notice, send_notice
 from apps.communications.notifications.past_recipients import (
-    Destination,
     PastRecipient,
     Recipient,
     get_destinations,
+    get_records,
     list_past_recipients,
 )
 from apps.communications.notifications.routes import list_eligible_routes
 from apps.communications.notifications.scope_announcements import announce_scope_changes
-from apps.communications.recipient_models import NotifiedRecipient, NotifiedStatus
 from apps.communications.subscribers import mailing
 from apps.communications.updates import resolution
 from apps.communications.updates.approval import get_required_approval
 from apps.communications.updates.posting import lock_incident
 from apps.core.task_isolation import process_each
-from apps.incidents import events
+from apps.deployments.models import Environment
+from apps.incidents import events, scope
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.timeline.models import Visibility
+from apps.timeline.models import Event, Visibility
 
-MAX_RESOLUTION_AGE = timedelta(days=1)
+MAX_CHANGE_AGE = timedelta(days=1)
+CHANGE_KINDS = events.SCOPE_EVENT_KINDS | {
+    kind.name for kind in (events.CLIENTS_MARKED, events.DUPLICATE_ADDED, events.FACTS_CORRECTED, events.REOPENED)
+}
 
 WITHDRAWN = Notice(NotifiedStatus.WITHDRAWN, status_labels.WITHDRAWN, status_labels.INCIDENT_WITHDRAWN_BODY)
 REINSTATED = Notice(NotifiedStatus.AFFECTED, status_labels.REINSTATED, status_labels.INCIDENT_REINSTATED_BODY)
@@ -46,41 +57,43 @@ REOPENED = Notice(NotifiedStatus.AFFECTED, *status_labels.MILESTONES["reopened"]
 
 
 @dataclass(frozen=True)
-class OpenIncident:
-    """The facts about an open incident that decide which notice a past recipient needs."""
+class RecentChanges:
+    """When an open incident last changed, lost an environment and was reopened, within `MAX_CHANGE_AGE`."""
 
-    destinations: set[Destination]  # those that an update would reach now
+    changed_at: datetime | None
+    environment_removed_at: datetime | None
     reopened_at: datetime | None
-    is_page_open: bool
 
     def select_notice(self, past: PastRecipient) -> Notice | None:
-        """Return the notice that corrects the recipient's latest message, or None if it needs no correction."""
-        if past.destination not in self.destinations:
-            needs_withdrawal = past.status == NotifiedStatus.AFFECTED and not self._has_lapsed(past.recipient)
-            return WITHDRAWN if needs_withdrawal else None
+        """Return the notice for a recipient with an outdated status, or None if no later change explains it."""
+        if past.status == NotifiedStatus.ENDED:
+            return REOPENED if _was_notified_before(past, self.reopened_at) else None
         if past.status == NotifiedStatus.WITHDRAWN:
-            return REINSTATED
-        was_reopened_since = self.reopened_at is not None and self.reopened_at > past.notified_at
-        return REOPENED if past.status == NotifiedStatus.ENDED and was_reopened_since else None
+            return REINSTATED if _was_notified_before(past, self.changed_at) else None
+        excluded_at = self.changed_at if isinstance(past.recipient, Route) else self.environment_removed_at
+        return WITHDRAWN if _was_notified_before(past, excluded_at) else None
 
-    def _has_lapsed(self, recipient: Recipient) -> bool:
-        """Return True if a subscriber's link expired or the page was closed, which says nothing about the impact."""
-        if isinstance(recipient, Route) or recipient.person_id:
-            return False
-        return bool(recipient.link.over) if recipient.link else not self.is_page_open
+
+def _was_notified_before(past: PastRecipient, time: datetime | None) -> bool:
+    return time is not None and past.notified_at < time
+
+
+def _get_recent_events() -> QuerySet[Event]:
+    return Event.objects.filter(kind__in=CHANGE_KINDS, recorded_at__gt=Now() - MAX_CHANGE_AGE)
 
 
 def get_incidents_to_reconcile() -> QuerySet[Incident]:
-    """Return the open incidents with past recipients, and recently resolved ones whose recipients may not know it."""
+    """Return the recently changed or resolved incidents whose past recipients may not know it."""
     own_records = NotifiedRecipient.objects.filter(incident=OuterRef("pk"))
     merged_records = NotifiedRecipient.objects.filter(incident__merged_into=OuterRef("pk"))
     has_recipients = Exists(own_records) | Exists(merged_records)
     not_ended = ~Q(status=NotifiedStatus.ENDED)
     has_waiting_recipients = Exists(own_records.filter(not_ended)) | Exists(merged_records.filter(not_ended))
-    is_open = Q(resolved_at=None)
-    is_recently_resolved = Q(marked_resolved_at__gt=Now() - MAX_RESOLUTION_AGE)
+    changed = Incident.objects.filter(Exists(_get_recent_events().filter(incident=OuterRef("pk"))), resolved_at=None)
+    is_recently_changed = Q(pk__in=changed.values("pk"))
+    is_recently_resolved = Q(resolved_at__isnull=False, marked_resolved_at__gt=Now() - MAX_CHANGE_AGE)
     return Incident.objects.unmerged().filter(
-        (is_open & has_recipients) | (is_recently_resolved & has_waiting_recipients)
+        (is_recently_changed & has_recipients) | (is_recently_resolved & has_waiting_recipients)
     )
 
 
@@ -111,29 +124,73 @@ def _has_unsent_updates(incident: Incident) -> bool:
 def _select_notices(incident: Incident) -> dict[Notice, list[PastRecipient]]:
     if incident.resolved_at:
         return _select_resolution_notice(incident)
-    recipients: list[Recipient] = [
-        *mailing.list_followers(incident),
-        *list_eligible_routes(incident, Visibility.PUBLIC),
-    ]
-    reopenings = incident.events.filter(kind=events.REOPENED.name)
-    open_incident = OpenIncident(
-        destinations=get_destinations(recipients),
-        reopened_at=reopenings.aggregate(latest=Max("recorded_at"))["latest"],
-        is_page_open=StatusPage.objects.filter(organisation=incident.organisation_id, open=True).exists(),
+    recent_events = _get_recent_events().filter(build_incident_filter(incident.pk))
+    times = recent_events.aggregate(
+        changed_at=Max("recorded_at"),
+        environment_removed_at=Max("recorded_at", filter=Q(kind=events.ENVIRONMENT_REMOVED.name)),
+        reopened_at=Max("recorded_at", filter=Q(kind=events.REOPENED.name)),
     )
+    changes = RecentChanges(**times)
     recipients_by_notice = defaultdict(list)
-    for past in list_past_recipients(incident):
-        if notice := open_incident.select_notice(past):
+    for past in _list_outdated_recipients(incident):
+        if notice := changes.select_notice(past):
             recipients_by_notice[notice].append(past)
     return recipients_by_notice
+
+
+def _list_outdated_recipients(incident: Incident) -> list[PastRecipient]:
+    """Return those who were told that the open incident affects them although it does not, or the reverse."""
+    unrecovered = [row.environment for row in scope.list_affected(incident) if row.recovered_at is None]
+    service_ids = {environment.service_id for environment in unrecovered}
+    routes = list_eligible_routes(incident, Visibility.PUBLIC)
+    matching = get_destinations(routes)
+    impacted = get_destinations(route for route in routes if not route.service_id or route.service_id in service_ids)
+
+    def is_outdated(past: PastRecipient) -> bool:
+        if isinstance(past.recipient, Subscription):
+            return past.status == NotifiedStatus.AFFECTED or mailing.can_still_view(past.recipient, incident)
+        if past.status == NotifiedStatus.AFFECTED:
+            return past.destination not in matching
+        return past.destination in impacted
+
+    emails = set() if _needs_approval(incident) else _get_outdated_emails(incident, unrecovered)
+    return [past for past in list_past_recipients(incident, subscriber_emails=emails) if is_outdated(past)]
+
+
+def _get_outdated_emails(incident: Incident, unrecovered: list[Environment]) -> set[str]:
+    """Return the addresses of subscribers with an outdated status, without loading thousands of subscriptions."""
+    emails = get_records(incident).filter(route=None).values_list("subscription__email", flat=True)
+    told_affected = set(emails.filter(status=NotifiedStatus.AFFECTED))
+    told_unaffected = set(emails.exclude(status=NotifiedStatus.AFFECTED)) - told_affected
+    outdated = set()
+    if told_unaffected:
+        outdated |= told_unaffected & mailing.get_follower_emails(incident, unrecovered)
+    if removed := _list_removed_environments(incident):
+        current_followers = mailing.get_follower_emails(incident, scope.get_environments(incident))
+        former_followers = mailing.get_follower_emails(incident, removed) - current_followers
+        outdated |= told_affected & former_followers
+    return outdated
+
+
+def _list_removed_environments(incident: Incident) -> list[Environment]:
+    removals = Event.objects.filter(build_incident_filter(incident.pk), kind=events.ENVIRONMENT_REMOVED.name)
+    removed_ids = set(removals.values_list("subject_id", flat=True))
+    return list(Environment.objects.filter(pk__in=removed_ids).exclude(pk__in=scope.get_environment_ids(incident)))
+
+
+def _needs_approval(incident: Incident) -> bool:
+    removed = _list_removed_environments(incident)
+    return get_required_approval(incident, Visibility.PUBLIC, removed_environments=removed) is not None
 
 
 def _select_resolution_notice(incident: Incident) -> dict[Notice, list[PastRecipient]]:
     """Select those whom no resolution update will reach, such as the recipients of internal updates."""
     if resolution.find_audience_awaiting_resolution(incident):
         return {}
+    waiting = get_records(incident).filter(route=None).exclude(status=NotifiedStatus.ENDED)
+    emails = set(waiting.values_list("subscription__email", flat=True))
     recipients = []
-    for past in list_past_recipients(incident):
+    for past in list_past_recipients(incident, subscriber_emails=emails):
         may_view = isinstance(past.recipient, Route) or mailing.can_still_view(past.recipient, incident)
         if may_view and past.status != NotifiedStatus.ENDED:
             recipients.append(past)
@@ -145,7 +202,7 @@ def _select_resolution_notice(incident: Incident) -> dict[Notice, list[PastRecip
 
 def _filter_ready(incident: Incident, recipients: list[PastRecipient]) -> list[PastRecipient]:
     """Hold back a notice that would bypass the approval of external updates or overtake an undelivered message."""
-    needs_approval = get_required_approval(incident, Visibility.PUBLIC) is not None
+    needs_approval = _needs_approval(incident)
     undelivered = Notification.objects.filter(build_incident_filter(incident.pk), state__in=["waiting", "sending"])
     busy_route_ids = set(undelivered.values_list("route", flat=True))
     has_undelivered_emails = undelivered.filter(subscribers__gt=0).exists()

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from uuid import uuid4
 
-from apps.communications.models import Route, Subscription
+from apps.communications.models import NotifiedStatus, Route, Subscription
 from apps.communications.notifications.past_recipients import (
     PastRecipient,
     Recipient,
@@ -21,7 +21,6 @@ from apps.communications.notifications.past_recipients import (
 )
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import enqueue
-from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.subscribers.mailing import enqueue_batches
 from apps.communications.subscribers.subscriptions import get_email_connection

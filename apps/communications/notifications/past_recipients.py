@@ -5,15 +5,14 @@ Recipients are compared by destination, so an address with two subscriptions or 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from apps.communications.models import Maintenance, Route, Subscription, Update
-from apps.communications.recipient_models import NotifiedRecipient, NotifiedStatus
+from apps.communications.models import Maintenance, NotifiedRecipient, NotifiedStatus, Route, Subscription, Update
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -63,8 +62,8 @@ def get_records(topic: Topic) -> QuerySet[NotifiedRecipient]:
     return NotifiedRecipient.objects.filter(maintenance=topic)
 
 
-def list_past_recipients(topic: Topic, *, routes_only: bool = False) -> list[PastRecipient]:
-    """Return one past recipient per destination.
+def list_past_recipients(topic: Topic, *, subscriber_emails: Collection[str] | None = None) -> list[PastRecipient]:
+    """Return one past recipient per destination. `subscriber_emails` limits the subscribers, but not the rules.
 
     Paused subscriptions, revoked share links, deactivated users and deleted rules are left out.
     """
@@ -74,8 +73,8 @@ def list_past_recipients(topic: Topic, *, routes_only: bool = False) -> list[Pas
         subscription__link__revoked_at=None,
         route__retired_at=None,
     )
-    if routes_only:
-        records = records.filter(subscription=None)
+    if subscriber_emails is not None:
+        records = records.filter(Q(subscription=None) | Q(subscription__email__in=subscriber_emails))
     records = records.select_related("subscription__link", "subscription__person", "route__connection")
 
     recipients: dict[Destination, PastRecipient] = {}

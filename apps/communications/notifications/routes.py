@@ -19,14 +19,13 @@ from apps.accounts.permissions import may
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.communications import events
 from apps.communications.chat.role_mentions import resolve_mentions
-from apps.communications.models import Notification, Route, RouteTiming, Update
+from apps.communications.models import Notification, NotifiedStatus, Route, RouteTiming, Update
 from apps.communications.notifications import past_recipients
 from apps.communications.notifications.merged_incidents import list_target_incidents
 from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.formats import get_call_builder, get_message_role, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.communications.permissions import may_post_update
-from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.playbook_messages import list_status_page_entries
@@ -166,7 +165,7 @@ def _resolve_for_past_routes(update: Update) -> int:
     if update.phase != IncidentState.RESOLVED:
         return 0
     queued_count = 0
-    for past in past_recipients.list_past_recipients(update.incident, routes_only=True):
+    for past in past_recipients.list_past_recipients(update.incident, subscriber_emails=()):
         route = past.recipient
         assert isinstance(route, Route)
         is_in_audience = route.audience in list_receiving_audiences(update.audience)

@@ -14,11 +14,11 @@ from django.db.models.functions import Now
 from apps.communications import status_labels
 from apps.communications.chat.incident_channels import request_channel
 from apps.communications.chat.live_messages import is_internal_chat
+from apps.communications.models import NotifiedStatus
 from apps.communications.notifications.past_recipients import list_past_recipients, record_message
 from apps.communications.notifications.routes import has_eligible_route
 from apps.communications.notifications.scoped_channels import CHAT_ROLE
 from apps.communications.outbox.outbox import enqueue
-from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.updates.posting import lock_incident
 from apps.communications.updates.resolution import SWEEP_WINDOW
 from apps.core.task_isolation import process_each
@@ -115,7 +115,7 @@ def _build_text(
 
 def _record_for_routes(incident: Incident, chat: Connection) -> None:
     """Count the announcement as the notice for the chat's notification rules, so that it is not told twice."""
-    for past in list_past_recipients(incident, routes_only=True):
+    for past in list_past_recipients(incident, subscriber_emails=()):
         if past.destination.connection_id == chat.pk and past.status != NotifiedStatus.ENDED:
             status = NotifiedStatus.AFFECTED if has_eligible_route(incident, chat) else NotifiedStatus.WITHDRAWN
             record_message(incident, [past.recipient], status, title=past.title)

@@ -12,7 +12,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import F, Q, Sum
+from django.db.models import F, Q, QuerySet, Sum
 from django.urls import reverse
 
 from apps.accounts.visibility import can_see
@@ -21,6 +21,7 @@ from apps.communications.models import (
     Component,
     Link,
     Notification,
+    NotifiedStatus,
     StatusPage,
     Subscription,
     Update,
@@ -28,7 +29,6 @@ from apps.communications.models import (
 from apps.communications.notifications import past_recipients
 from apps.communications.outbox.formats import is_email_provider
 from apps.communications.outbox.outbox import enqueue
-from apps.communications.recipient_models import NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.status_page import shared_links
 from apps.communications.subscribers import email_texts, subscriptions
@@ -36,6 +36,7 @@ from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates.posting import list_receiving_audiences
 from apps.communications.updates.resolution import get_resolution_text
 from apps.core.clock import database_now
+from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -141,9 +142,8 @@ def enqueue_batches(
 
 def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> list[Subscription]:
     """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address."""
-    condition = _build_subscriber_filter(incident, audience)
-    queryset = Subscription.objects.filter(organisation_id=incident.organisation_id, paused_at=None)
-    queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
+    queryset = _get_subscriptions(incident, audience, scope.get_environment_ids(incident))
+    queryset = queryset.select_related("link", "person")
     followers_by_email: dict[str, Subscription] = {}
     # If an address has several subscriptions, prefer one to the incident over one to the whole page.
     for subscription in queryset.order_by("email", F("incident").desc(nulls_last=True)):
@@ -152,7 +152,23 @@ def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> lis
     return list(followers_by_email.values())
 
 
-def _build_subscriber_filter(incident: Incident, audience: str) -> Q:
+def get_follower_emails(incident: Incident, environments: Sequence[Environment]) -> set[str]:
+    """Return the addresses that follow the incident in these environments. A share link follows all of them."""
+    followers = _get_subscriptions(incident, Visibility.PUBLIC, [environment.pk for environment in environments])
+    emails = set(followers.filter(person=None).order_by().values_list("email", flat=True))
+    for subscription in followers.exclude(person=None).select_related("person"):
+        person = subscription.person
+        if person and any(can_see(person, environment) for environment in environments):
+            emails.add(subscription.email)
+    return emails
+
+
+def _get_subscriptions(incident: Incident, audience: str, environment_ids: Sequence[UUID]) -> QuerySet[Subscription]:
+    queryset = Subscription.objects.filter(organisation_id=incident.organisation_id, paused_at=None)
+    return queryset.filter(_build_subscriber_filter(incident, audience, environment_ids), confirmed_at__isnull=False)
+
+
+def _build_subscriber_filter(incident: Incident, audience: str, environment_ids: Sequence[UUID]) -> Q:
     """Match the subscriptions that follow the incident and belong to the audience."""
     link_audiences = list_receiving_audiences(audience)
     of_incident = build_incident_filter(incident.pk)  # also matches the incidents merged into this one
@@ -161,13 +177,13 @@ def _build_subscriber_filter(incident: Incident, audience: str) -> Q:
     if audience != Visibility.INTERNAL:
         condition |= of_incident & Q(person__isnull=False)  # subscribed from a user account
     if audience == Visibility.PUBLIC:
-        condition |= _build_page_subscriber_filter(incident)
+        condition |= _build_page_subscriber_filter(incident, environment_ids)
     return condition
 
 
-def _build_page_subscriber_filter(incident: Incident) -> Q:
+def _build_page_subscriber_filter(incident: Incident, environment_ids: Sequence[UUID]) -> Q:
     """Return a filter for status page subscribers. It matches none unless the page is open and shows the incident."""
-    components = Component.objects.filter(environment__in=scope.get_environment_ids(incident))
+    components = Component.objects.filter(environment__in=environment_ids)
     is_page_open = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True).exists()
     if not is_page_open or not components.exists():
         return Q(pk__in=[])

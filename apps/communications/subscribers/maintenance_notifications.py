@@ -13,14 +13,21 @@ from django.urls import reverse
 
 from apps.communications import status_labels
 from apps.communications.maintenance.calendar import format_announcement
-from apps.communications.models import Maintenance, Route, RouteTiming, StatusPage, Subscription
+from apps.communications.models import (
+    Maintenance,
+    NotifiedRecipient,
+    NotifiedStatus,
+    Route,
+    RouteTiming,
+    StatusPage,
+    Subscription,
+)
 from apps.communications.notifications.notices import Notice, send_message, send_notice
 from apps.communications.notifications.past_recipients import (
     Recipient,
     get_destinations,
     list_past_recipients,
 )
-from apps.communications.recipient_models import NotifiedRecipient, NotifiedStatus
 from apps.communications.status_labels import MessageText
 from apps.communications.subscribers import subscriptions
 from apps.core.clock import database_now
@@ -44,13 +51,13 @@ def notify_of_maintenance() -> int:
 
 
 def get_maintenance_to_reconcile() -> QuerySet[Maintenance]:
-    """Return the maintenance windows that someone still expects."""
+    """Return the maintenance windows that have ended but that someone still expects."""
     expecting = NotifiedRecipient.objects.filter(maintenance=OuterRef("pk"), status=NotifiedStatus.AFFECTED)
-    return Maintenance.objects.filter(Exists(expecting), cancelled_at=None, ends_at__gt=Now() - MAX_END_AGE)
+    return Maintenance.objects.filter(Exists(expecting), cancelled_at=None, ends_at__range=(Now() - MAX_END_AGE, Now()))
 
 
 def notify_past_recipients() -> int:
-    """Queue notices for changes that are not revisions, such as a removed component. Return the number queued."""
+    """Queue notices for maintenance that has reached its end time. Return the number queued."""
     return sum(process_each(get_maintenance_to_reconcile().values_list("pk", flat=True), _reconcile))
 
 
@@ -62,13 +69,14 @@ def _reconcile(maintenance_id: UUID) -> int:
     if maintenance is None:  # locked by another transaction
         return 0
     final_notice = _get_final_notice(maintenance)
-    recipients: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)]
+    is_revised = maintenance.notified_revision != maintenance.revision
+    if not is_revised and not final_notice:
+        return 0
+    Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
+    recipients: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)] if is_revised else []
 
     queued_count = 0
-    if maintenance.notified_revision != maintenance.revision:
-        Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
-        if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
-            recipients = []  # the revision is not public, so the earlier announcement can only be withdrawn
+    if recipients and StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
         status = NotifiedStatus.ENDED if final_notice else NotifiedStatus.AFFECTED
         message = _build_message(maintenance, has_ended=final_notice is ENDED)
         queued_count = send_message(maintenance, message, recipients, status, title=maintenance.title)

@@ -5,7 +5,7 @@ A rule of kind `message.external` decides whether approval is required. Without 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
 from django.db import transaction
@@ -27,6 +27,7 @@ from apps.communications.models import PendingUpdate, Update
 from apps.communications.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
+from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import System, record_event
@@ -36,10 +37,13 @@ KIND = "message.external"
 DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
 
-def get_required_approval(incident: Incident, audience: str) -> PolicyDecision | None:
+def get_required_approval(
+    incident: Incident, audience: str, *, removed_environments: Sequence[Environment] = ()
+) -> PolicyDecision | None:
     """Return the policy decision for an update to this audience, or None if it needs no approval.
 
     The approval rules of every affected environment apply, including those that the current user cannot see.
+    Pass `removed_environments` if the message also goes to their recipients.
     Take `lock_rules_shared` before locking the incident, or this can deadlock with a rule change waiting for a vote.
     """
     if audience == Visibility.INTERNAL:
@@ -48,7 +52,7 @@ def get_required_approval(incident: Incident, audience: str) -> PolicyDecision |
         incident.organisation_id,
         kind=KIND,
         severity=incident.severity,
-        environments=scope.get_environments(scope.for_viewer(incident, FULL_VISIBILITY)),
+        environments=[*scope.get_environments(scope.for_viewer(incident, FULL_VISIBILITY)), *removed_environments],
         impacts=incident.impacts,
     )
     return None if policy_decision.needs_no_approval else policy_decision
