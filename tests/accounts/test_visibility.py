@@ -27,6 +27,7 @@ from apps.accounts.visibility import (
 )
 from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
+from apps.communications.models import Page
 from apps.communications.status_page import shared_links
 from apps.communications.updates.lifecycle import post_update
 from apps.databases.exemptions import ExemptionRequest, record_exemption
@@ -69,6 +70,7 @@ OBJECT_KIND_BY_PREFIX = {
     "/break-glass/": "glass",
     "/rules/": "rule",
     "/freezes/": "freeze",
+    "/pages/": "page",
     "/checklist-items/": "item",
     "/services/": "slug",
     "/deployments/": "deployment",
@@ -107,6 +109,7 @@ UNSCOPED_PREFIXES = (
     "/production/",  # a connection's target; administrators only
     "/hooks/",
     "/gallery/",
+    "/ack/",  # the link is the credential
     "/s/",  # the link is the credential
     "/on-call/",  # organisation-wide
     "/on-call-overrides/",
@@ -194,7 +197,7 @@ def create_schedule_rows(scenario: Scenario) -> dict[str, Any]:
 
 @transaction.atomic
 def create_monitoring_rows(scenario: Scenario, rollback: Any) -> dict[str, Any]:
-    """Create a watch, an alert rule, an alert and a drill in the hidden environment."""
+    """Create a watch, an alert rule, an alert, a page and a drill in the hidden environment."""
     common_fields = {"organisation": scenario.organisation, "environment": scenario.environment}
     playbook, marker = rollback.revision.playbook, "For the portal alone"
     rows = {
@@ -213,6 +216,15 @@ def create_monitoring_rows(scenario: Scenario, rollback: Any) -> dict[str, Any]:
             key="1",
             title=marker,
             incident=scenario.incident,
+        ),
+        "page": Page.objects.create(
+            **common_fields,
+            incident=scenario.incident,
+            severity="P1",
+            title=marker,
+            level="primary",
+            triggered_at=timezone.now(),
+            routed_at=timezone.now(),
         ),
         "drill_schedule": create_drill_schedule(playbook, scenario.environment, scenario.rae),
         "drill": Drill.objects.create(

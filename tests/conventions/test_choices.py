@@ -64,6 +64,7 @@ EXEMPT_FIELDS = {
     "DetailsForm.time_zone": "profile page only",
     "NotificationSettingsForm.channels": "profile page only",
     "ConnectionRoleForm.role": "initial setup only",
+    "KeypressForm.Digits": "Twilio's callback during a call",
     "SetUpForm.time_zone": "initial setup only",
     "ApproverPreviewForm.impacts": "the API also accepts incident impacts",
 }
