@@ -37,15 +37,24 @@ def may_see_service_releases(person: Principal, service: Service) -> PermissionR
 
 def get_release_visibility(person: Principal) -> Visibility:
     """Return the scopes in which `may_see_releases` passes, for filtering lists."""
+    return _extend_internal_visibility(person, REGISTER_DEPLOYMENTS)
+
+
+def get_freeze_visibility(person: Principal) -> Visibility:
+    """Return the scopes whose freezes the person may list, because they may freeze or see internal details there."""
+    return _extend_internal_visibility(person, FREEZE)
+
+
+def _extend_internal_visibility(person: Principal, permission: str) -> Visibility:
     internal = get_internal_visibility(person)
-    registrable = get_visibility(person, REGISTER_DEPLOYMENTS)
-    if internal.unrestricted or registrable.unrestricted:
+    permitted = get_visibility(person, permission)
+    if internal.unrestricted or permitted.unrestricted:
         return FULL_VISIBILITY
     return Visibility(
         unrestricted=False,
-        services=internal.services | registrable.services,
-        environments=internal.environments | registrable.environments,
-        parent_services=internal.parent_services | registrable.parent_services,
+        services=internal.services | permitted.services,
+        environments=internal.environments | permitted.environments,
+        parent_services=internal.parent_services | permitted.parent_services,
     )
 
 

@@ -273,3 +273,38 @@ def test_service_grant_shows_only_the_freezes_of_its_environments(mavericks, pro
     member = PersonFactory(organisation=mavericks, roles=[role.slug])
     events = calendar_feed.iter_freeze_events(member, database_now())
     assert [event.summary for event in events] == ["Deployment freeze: portal production"]
+
+
+def test_internal_access_to_one_service_does_not_reveal_the_freezes_of_another(mavericks, production, ivo):
+    schedule_freeze(ivo, scope="environment", environment=production)
+    schedule_freeze(ivo, scope="service", service=production.service)
+    role = RoleFactory(organisation=mavericks)
+    role.group = create_group(role)
+    role.save()
+    grant(role, SEE, service=production.service)
+    grant(role, SEE, SEE_INTERNAL, service=ServiceFactory(organisation=mavericks))
+    member = PersonFactory(organisation=mavericks, roles=[role.slug])
+    assert make_api_client(member).get("/api/v1/freezes").json()["items"] == []
+    assert make_browser(member).get("/freezes/").context["freeze_rows"] == []
+    assert list(calendar_feed.iter_freeze_events(member, database_now())) == []
+
+
+def test_page_offers_cancellation_during_a_vote(ivo, ada):
+    freeze = schedule_freeze(ivo, starts_in=DAY)
+    lifting.request_lift(freeze, by=ivo, reason="Launch")
+    url = f"/freezes/{freeze.pk}/cancellation/"
+    assert url in make_browser(ivo).get("/freezes/").text
+    assert url not in make_browser(ada).get("/freezes/").text
+
+
+def test_cancellation_voids_a_request_opened_while_it_waited_for_the_lock(ivo, ada, monkeypatch):
+    freeze = schedule_freeze(ivo, starts_in=DAY)
+    lock_freeze = lifting._lock_freeze
+
+    def request_lift_then_lock(freeze):
+        lifting.request_lift(freeze, by=ada, reason="Launch")
+        return lock_freeze(freeze)
+
+    monkeypatch.setattr(lifting, "_lock_freeze", request_lift_then_lock)
+    lifting.cancel(freeze, by=ivo, reason="Typo")
+    assert Freeze.objects.get().approval_request.state == "void"

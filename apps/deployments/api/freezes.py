@@ -14,6 +14,7 @@ from pydantic import Field
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
+from apps.accounts.visibility import filter_by_visibility
 from apps.core.clock import database_now
 from apps.deployments import lifecycle, permissions
 from apps.deployments.freeze_models import FreezeQuerySet, FreezeState
@@ -134,6 +135,7 @@ def list_freezes(request: Request, listing: Query[FreezeListing]) -> rest_api.Pa
     """Newest first. `?active=true` returns only the freezes that are in effect now."""
     permissions.may_see_freezes(request.actor).raise_if_denied()
     freezes = _get_queryset().filter(organisation=request.organisation)
+    freezes = filter_by_visibility(freezes, permissions.get_freeze_visibility(request.actor))
     now = database_now()
     if listing.active is not None:
         active_ids = [freeze.pk for freeze in freezes.list_in_effect(now)]

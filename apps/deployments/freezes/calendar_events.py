@@ -9,11 +9,12 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.visibility import filter_by_visibility
 from apps.core import icalendar
 from apps.deployments.freeze_schedule import Occurrence
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.models import Freeze
-from apps.deployments.permissions import may_see_freezes
+from apps.deployments.permissions import get_freeze_visibility, may_see_freezes
 
 LOOKBACK = timedelta(days=30)
 LOOKAHEAD = timedelta(days=366)
@@ -27,6 +28,7 @@ def iter_freeze_events(person: Person, now: datetime) -> Iterator[icalendar.Even
     if not may_see_freezes(person):
         return
     freezes = Freeze.objects.visible_to(person).active().filter(stops="deployments")
+    freezes = filter_by_visibility(freezes, get_freeze_visibility(person))
     freezes = freezes.filter(service__archived_at=None, environment__archived_at=None)
     for freeze in freezes.select_related("service", "environment__service").order_by("pk"):
         since = max(now - LOOKBACK, freeze.created_at)

@@ -143,7 +143,7 @@ def cancel(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     lift_requests = ApprovalRequest.objects.filter(
         organisation_id=freeze.organisation_id, kind=LIFT_KIND, subject_id=str(freeze.pk), state=ApprovalState.OPEN
     )
-    open_requests = list(lift_requests.select_for_update().order_by("pk"))
+    list(lift_requests.select_for_update().order_by("pk"))
     freeze = _lock_freeze(freeze)
     now = database_now()
     permissions.may_cancel_freeze(by, freeze, now).raise_if_denied()
@@ -152,7 +152,7 @@ def cancel(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     freeze.lifted_at = now
     freeze.lifted_by = by
     freeze.save(update_fields=["lifted_at", "lifted_by"])
-    for lift_request in open_requests:
+    for lift_request in lift_requests:  # includes one that was opened before the freeze was locked
         approval_requests.void(lift_request, by=by, reason="The freeze was cancelled.")
     period = str(freeze.schedule)
     record_event(events.FREEZE_CANCELLED, freeze, by=by, scope=format_scope(freeze), period=period, reason=reason)

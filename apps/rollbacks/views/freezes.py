@@ -91,6 +91,7 @@ def freeze_list(request: Request) -> HttpResponse:
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
+    visible_freezes = filter_by_visibility(visible_freezes, permissions.get_freeze_visibility(request.person))
     rows = _build_rows(request, list(visible_freezes.active().order_by("-created_at")))
     scheduled_rows = [row for row in rows if not row.is_active]
     past_freezes = visible_freezes.exclude(pk__in=[row.freeze.pk for row in rows])
