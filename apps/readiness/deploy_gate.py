@@ -19,8 +19,9 @@ from apps.deployments.releases.verdicts import KNOWN_BAD, Verdict
 from apps.deployments.versions import get_commit_hash
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
+from apps.rollbacks.freeze_exemptions import is_exempt
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES
+from apps.rollbacks.states import ACTIVE_STATES
 
 GateCheck = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
 
@@ -80,19 +81,15 @@ def check_no_freeze(service: Service, environment: Environment, version: str, co
     """Block while a deployment freeze applies to the environment, unless a rollback is deploying this release."""
     freezes = Freeze.objects.covering(environment).filter(stops="deployments")
     freezes = freezes.select_related("service", "environment__service").order_by("pk")
-    reasons = [_describe_freeze(freeze) for freeze in freezes.list_in_effect()]
+    name = parse_name(version, commit)
+    reasons = []
+    for freeze in freezes.list_in_effect():
+        if not is_exempt(environment, name, freeze.in_effect_since):
+            reasons.append(_describe_freeze(freeze))
     for block in find_release_blocks(environment):  # freezes of other environments that a release here also reaches
-        reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
-    if reasons and _is_rollback_target(environment, version, commit):
-        return []
+        if not is_exempt(environment, name, block.freeze.in_effect_since):
+            reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
     return reasons
-
-
-def _is_rollback_target(environment: Environment, version: str, commit: str) -> bool:
-    """Return True if a started rollback restores this release. It may do so through a pipeline that checks the gate."""
-    runs = Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES)
-    runs = runs.exclude(kind="forward").select_related("target__environment")
-    return any(run.target and identity.is_release(run.target, version, commit) for run in runs)
 
 
 def _describe_freeze(freeze: Freeze) -> str:

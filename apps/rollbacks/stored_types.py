@@ -72,9 +72,10 @@ class ReleaseBaseline(TypedDict):
 
 
 class StepBaseline(TypedDict, total=False):
-    """What a step found before it changed or compared anything."""
+    """What a step found before it changed or compared anything, and the results that are read later."""
 
     already: list[str]  # the parts that were already in the desired state
+    merge_commit: str  # set once a merge is verified
 
     # Row count checks
     before: dict[str, int]  # the counts just before the run

@@ -133,7 +133,7 @@ class Verification:
     """The result of verifying a call. `readings` are `(mark, text)` lines for display.
 
     A mark is "done", "running" or "failed". `counts` holds row counts by name, if any were taken. `cause` is the
-    provider's error, if one prevented verification.
+    provider's error, if one prevented verification. `merge_commit` is the commit that a verified merge produced.
     """
 
     status: VerificationStatus
@@ -142,6 +142,7 @@ class Verification:
     counts: Mapping[str, int] = field(default_factory=dict)
     cause: ErrorCause | None = None
     is_transient: bool = False
+    merge_commit: str = ""
 
 
 @dataclass(frozen=True)

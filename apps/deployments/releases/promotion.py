@@ -253,7 +253,7 @@ def _is_marked_good_by_user(deployment: Deployment) -> bool:
 def is_return(environment: Environment, resolution: Resolution) -> bool:
     """Return True if deploying this name would return the environment to a release that was live there before."""
     name = resolution.name
-    served = [match for match in resolution.matches if _has_served(match, environment)]  # latest first
+    served = [match for match in resolution.matches if has_served(match, environment)]  # latest first
     if not served:
         # The release that a rollback pinned the environment to counts too.
         pin = get_active_pin(environment)
@@ -268,7 +268,7 @@ def is_return(environment: Environment, resolution: Resolution) -> bool:
     return all(match.release_id in served_release_ids for match in newer_matches)
 
 
-def _has_served(deployment: Deployment, environment: Environment) -> bool:
+def has_served(deployment: Deployment, environment: Environment) -> bool:
     """Return True if the deployment has been live in the environment. False if the provider does not list it."""
     if deployment.environment_id != environment.pk or deployment.confirmed is False:
         return False

@@ -35,7 +35,7 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     if run := _find_run_with_pending_rollout(environment, deployment):
         return _describe_run(run, is_target=True)
     for run in recent_runs:
-        if _may_have_built(run):
+        if may_have_built(run):
             return ReleaseCause(incident=run.incident_id, builder=run)
 
     # No run explains the change, so link it only to the latest open incident.
@@ -117,7 +117,7 @@ def _list_switch_positions(run: Rollback) -> list[int]:
     return [step["position"] for step in load_plan(run)["steps"] if step.get("serves_traffic")]
 
 
-def _may_have_built(run: Rollback) -> bool:
+def may_have_built(run: Rollback) -> bool:
     """Return True if the run merged, built or started something that may become a release."""
     steps = load_plan(run)["steps"]
     # These steps may change the release, but do not switch traffic to a known target.

@@ -228,7 +228,13 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     for verification in verifications:
         default_reading = (MARK_BY_STATUS[verification.status], verification.message)
         readings += verification.readings or [default_reading]
-    return Verification(worst.status, " ".join(unique_messages), tuple(readings), cause=_select_cause(verifications))
+    return Verification(
+        worst.status,
+        " ".join(unique_messages),
+        tuple(readings),
+        cause=_select_cause(verifications),
+        merge_commit=worst.merge_commit,
+    )
 
 
 def _select_cause(verifications: Sequence[Verification]) -> ErrorCause | None:
@@ -273,6 +279,8 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
         step.baseline = row_counts.add_comparison(
             step.baseline, verification.counts, planned_step.spec["check"]["parameters"]
         )
+    if verification.merge_commit:
+        step.baseline = {**step.baseline, "merge_commit": verification.merge_commit}
     if step.kind == "action":
         indicator: Indicator = {
             "state": MARK_BY_STATUS[verification.status],

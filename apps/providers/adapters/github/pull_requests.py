@@ -41,6 +41,7 @@ REVERT_MUTATION = (
     " revertPullRequest(input: {pullRequestId: $id, title: $title, body: $body})"
     " { pullRequest { number } revertPullRequest { number url } } }"
 )
+MERGE_COMMIT_KEY = "merge commit"
 REMOVED_FROM_QUEUE = "taken out of the merge queue"
 # Documented errors for which GitHub creates no revert. It then takes a manual revert or “restore_branch”.
 PERMANENT_ERROR_TYPES = ("NOT_FOUND", "FORBIDDEN", "UNPROCESSABLE", "INSUFFICIENT_SCOPES", "VALIDATION")
@@ -145,7 +146,9 @@ def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     number = dig(pull, "number")
     title = sanitise_text(dig(pull, "title"))
     if dig(pull, "merged") or dig(pull, "merged_at"):
-        return Observation(ObservedState.DESIRED, f"Pull request #{number} ({title}) is merged.", {"merged": "yes"})
+        message = f"Pull request #{number} ({title}) is merged."
+        merge_commit = str(dig(pull, "merge_commit_sha") or "")
+        return Observation(ObservedState.DESIRED, message, {"merged": "yes"}, {MERGE_COMMIT_KEY: merge_commit})
     if dig(pull, "state") == "closed":
         message = f"Pull request #{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, message, {"merged": "closed"})
@@ -168,7 +171,8 @@ def _verify_merged(
 ) -> Verification:
     """Verify the merge. A pull request removed from the merge queue is a permanent failure."""
     if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, observation.summary)
+        merge_commit = observation.readings[MERGE_COMMIT_KEY]
+        return Verification(VerificationStatus.SATISFIED, observation.summary, merge_commit=merge_commit)
     if REMOVED_FROM_QUEUE in observation.readings:
         return Verification(
             VerificationStatus.VIOLATED, f"{observation.summary} It was not merged. Review the failed checks on GitHub."

@@ -27,6 +27,7 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prereq
 PENDING_MERGE_STATUSES = ("unchecked", "checking", "preparing", "approvals_syncing")  # not evaluated yet
 RUNNING_STATUSES = ("created", "waiting_for_resource", "preparing", "pending", "running", "scheduled")
 FAILED_STATUSES = ("failed", "canceled", "skipped")
+MERGE_COMMIT_KEY = "merge commit"
 MERGE_FAILURE_KEY = "why it is not merged"
 
 
@@ -40,13 +41,19 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     state = dig(merge_request, "state")
     title = sanitise_text(dig(merge_request, "title"))
     if state == "merged":
-        return Observation(
-            ObservedState.DESIRED, f"Merge request !{number} ({title}) is merged.", identity={"merged": "yes"}
-        )
+        summary = f"Merge request !{number} ({title}) is merged."
+        readings = {MERGE_COMMIT_KEY: _get_merge_commit(merge_request)}
+        return Observation(ObservedState.DESIRED, summary, identity={"merged": "yes"}, readings=readings)
     if state == "closed":
         summary = f"Merge request !{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, summary, identity={"merged": "closed"})
     return _observe_open(merge_request, number, title)
+
+
+def _get_merge_commit(merge_request: object) -> str:
+    """Return the target branch's head after the merge. A fast-forward merge creates no commit of its own."""
+    created_commit = dig(merge_request, "merge_commit_sha") or dig(merge_request, "squash_commit_sha")
+    return str(created_commit or dig(merge_request, "sha") or "")
 
 
 def _observe_open(merge_request: object, number: int, title: str) -> Observation:
@@ -81,7 +88,8 @@ def _verify(
 ) -> Verification:
     """Verify the merge. A merge error or failed pipeline is a violation, because GitLab will not retry it."""
     if observation.state is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, observation.summary)
+        merge_commit = observation.readings[MERGE_COMMIT_KEY]
+        return Verification(VerificationStatus.SATISFIED, observation.summary, merge_commit=merge_commit)
     if MERGE_FAILURE_KEY in observation.readings:
         return Verification(
             VerificationStatus.VIOLATED, f"{observation.summary} It was not merged. Review the failed checks on GitLab."

@@ -1,0 +1,65 @@
+"""Decides which releases a rollback may deploy through the deploy gate during a deployment freeze.
+
+Lifting a freeze takes two users, so a run that one user started can only restore or revert.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from django.db.models import Q
+
+from apps.core.clock import database_now
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.releases.identity import is_release
+from apps.deployments.releases.names import ReleaseName
+from apps.deployments.releases.promotion import has_served
+from apps.deployments.versions import is_same_commit
+from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
+
+REVERT_ACTIONS = ("revert_pull_request", "restore_branch")
+
+
+def is_exempt(environment: Environment, name: ReleaseName, frozen_since: datetime) -> bool:
+    """Return True if the release is the target of a rollback in this environment, or a commit that one merged."""
+    for run in _list_deploying_runs(environment):
+        is_target = is_release(run.target, name.text, name.commit)
+        if is_target and (_has_second_approver(run) or _served_before(run.target, frozen_since)):
+            return True
+        if _has_merged(run, name.commit_hash) and (_has_second_approver(run) or _has_reverted(run)):
+            return True
+    return False
+
+
+def _list_deploying_runs(environment: Environment) -> list[Rollback]:
+    """Return the started rollback, and those that have just ended and whose pipeline may still be running."""
+    ended_recently = Q(
+        state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED],
+        compensating=False,
+        finished_at__gt=database_now() - BUILD_WINDOW,
+    )
+    runs = Rollback.objects.filter(environment=environment, kind="rollback")
+    runs = runs.filter(Q(state__in=EXCLUSIVE_STATES) | ended_recently)
+    runs = runs.select_related("target__environment", "approval_request", "plan")
+    return [run for run in runs if run.state in EXCLUSIVE_STATES or may_have_built(run)]
+
+
+def _has_second_approver(run: Rollback) -> bool:
+    return run.approval_request.votes.filter(decision="approve").exists()  # a requester cannot vote
+
+
+def _served_before(deployment: Deployment, cutoff: datetime) -> bool:
+    if not deployment.discovered and deployment.created_at >= cutoff:
+        return False  # a registration can be backdated, unlike the hosting provider's report
+    first_live_at = deployment.served_at or deployment.deployed_at
+    return first_live_at < cutoff and has_served(deployment, deployment.environment)
+
+
+def _has_merged(run: Rollback, commit: str) -> bool:
+    return any(is_same_commit(step.baseline.get("merge_commit", ""), commit) for step in run.steps.all())
+
+
+def _has_reverted(run: Rollback) -> bool:
+    return run.steps.filter(action__in=REVERT_ACTIONS, state=StepState.SUCCEEDED).exists()
