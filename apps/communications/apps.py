@@ -43,6 +43,7 @@ class CommunicationsConfig(AppConfig):
         """
         from apps.communications.chat import interactions, role_mentions
         from apps.communications.notifications import dispatcher, phone_reports
+        from apps.communications.paging import chat_acknowledgement
         from apps.communications.subscribers import mailing
         from apps.providers.connections.webhooks import hook_received
         from apps.rollbacks.planning import approved_plan
@@ -51,13 +52,14 @@ class CommunicationsConfig(AppConfig):
         approved_plan.register_mention_resolver(role_mentions.resolve_step_mentions)  # resolves “@role” in run messages
         event_recorded.connect(dispatcher.handle_event, dispatch_uid="communications.telling")
         hook_received.connect(interactions.handle_webhook, dispatch_uid="communications.pressing")
+        hook_received.connect(chat_acknowledgement.handle_webhook, dispatch_uid="communications.paging")
         hook_received.connect(mailing.handle_webhook, dispatch_uid="communications.mailing")
         hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
     def _register_alert_hooks(self) -> None:
         """Register the paging of responders for alerts and failed verifications."""
-        from apps.communications.notifications import alert_paging, delivery, failed_verifications
-        from apps.communications.paging import external_pagers, lifecycle, moves, pager_polling
+        from apps.communications.notifications import delivery, external_pagers, failed_verifications
+        from apps.communications.paging import alert_paging, lifecycle, moves, pager_polling
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection.failed_verifications import register_failure_notifier
         from apps.incidents.merging import register_merge_handler
@@ -95,7 +97,6 @@ class CommunicationsConfig(AppConfig):
     def _register_notification_tasks(self) -> None:
         """Register the periodic tasks that queue and deliver notifications."""
         from apps.communications.notifications import (
-            alert_paging,
             delivery,
             direct_messages,
             dispatcher,
@@ -104,6 +105,7 @@ class CommunicationsConfig(AppConfig):
             run_notifications,
             stopped_runs,
         )
+        from apps.communications.paging import alert_paging
         from apps.core.periodic_tasks import register_periodic_task
 
         register_periodic_task(

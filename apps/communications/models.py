@@ -241,6 +241,7 @@ class Notification(OrganisationRow):
     )
     route = TenantForeignKey(Route, null=True, related_name="notifications")
     update = TenantForeignKey(Update, null=True, related_name="notifications")
+    alert = TenantForeignKey("detection.Alert", null=True, related_name="+")  # announced in chat, without a page
     page = TenantForeignKey(Page, null=True, related_name="notifications")
     page_level = models.CharField(max_length=16, choices=PageLevel, blank=True, default="", db_default="")
     # For an external pager: the state to set there and, unless this notification opens the incident, the one that did.

@@ -10,8 +10,8 @@ import pytest
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.checks.models import ProbeRound
 from apps.communications.models import Notification
-from apps.communications.notifications import alert_paging
 from apps.communications.notifications.delivery import deliver_due
+from apps.communications.paging import alert_paging
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
 from apps.detection import alert_rules, events, verdicts, watches

@@ -1,4 +1,4 @@
-"""Approve and Reject buttons in chat. Votes, where allowed in chat, get the same checks as on the web."""
+"""Buttons in chat. Votes, where allowed in chat, get the same checks as on the web."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Messa
 APPROVE = "approve"
 REJECT = "reject"
 READ = "read"
+ACKNOWLEDGE_PAGE = "acknowledge_page"
 MAX_REASON_LENGTH = 120
 VOTE_CONFIRMATIONS = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
 NOT_LINKED_MESSAGE = (
@@ -76,6 +77,11 @@ def build_approval_buttons(requests: Sequence[ApprovalRequest], *, shows_all: bo
         Button("Reject", REJECT, button_value, tone="danger"),
         Button("View details", READ, url=url),
     )
+
+
+def build_page_buttons(page_id: UUID | None) -> tuple[Button, ...]:
+    """Return the Acknowledge button for a message about a page, or no button for any other message."""
+    return (Button("Acknowledge", ACKNOWLEDGE_PAGE, str(page_id), tone="primary"),) if page_id else ()
 
 
 def get_request_url(approval_request: ApprovalRequest) -> str:

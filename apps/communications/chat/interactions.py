@@ -16,7 +16,7 @@ from django.db import DatabaseError
 
 from apps.accounts.events import ACTION_DENIED
 from apps.accounts.middleware import translate_write_conflict
-from apps.communications.chat import accounts, buttons, commands, page_buttons, submissions
+from apps.communications.chat import accounts, buttons, commands, submissions
 from apps.communications.chat.command_context import RUN_COMMAND
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
@@ -51,9 +51,6 @@ def handle_webhook(
     is_vote = interaction.action in buttons.VOTE_CONFIRMATIONS
     if is_vote:
         buttons.handle_vote(connection, interaction, delivery)
-        return None
-    if interaction.action == page_buttons.ACKNOWLEDGE_PAGE:
-        page_buttons.handle_click(connection, interaction, delivery)
         return None
 
     action_prefix, _separator, _suffix = interaction.action.partition(":")

@@ -18,11 +18,11 @@ from apps.communications import events
 from apps.communications.chat.accounts import get_recipient_label, get_transport_label
 from apps.communications.models import LiveMessageKind, Notification, PersonalChannel
 from apps.communications.notifications import dispatcher
+from apps.communications.notifications.external_pagers import is_obsolete
 from apps.communications.notifications.send_methods import REQUEST_CLOSED_MESSAGE, SendMethod, get_send_method
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
-from apps.communications.paging.external_pagers import is_obsolete
-from apps.communications.paging.messages import mask_secret_link
+from apps.communications.people.page_links import mask_secret_link
 from apps.communications.subscribers import mailing
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_queue, run_phases
@@ -318,7 +318,7 @@ def _record_delivery_event(notification: Notification, event_kind: EventKind, re
     first_line = notification.text.split("\n")[0]
     record_event(
         event_kind,
-        notification.page or notification,  # a page's events are hidden from those who cannot see its environment
+        notification.page or notification.alert or notification,  # the subject's environment decides who sees the event
         by=SYSTEM,
         incident=notification.incident_id,
         channel=_describe_recipient(notification),

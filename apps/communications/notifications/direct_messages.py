@@ -22,11 +22,11 @@ from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts, get_mention_handles
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Notification, PersonalChannel
+from apps.communications.notifications.external_pagers import enqueue_trigger
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.outbox import RelatedObjects, enqueue
-from apps.communications.paging.external_pagers import enqueue_trigger
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each

@@ -14,12 +14,12 @@ from apps.approvals.states import ApprovalState
 from apps.communications.chat import (
     incident_channels,
     live_messages,
-    page_buttons,
     pagerduty_incidents,
 )
-from apps.communications.chat.buttons import build_reply
+from apps.communications.chat.buttons import build_page_buttons, build_reply
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import TELEPHONY_CHANNELS, LiveMessage, LiveMessageKind, Notification, Update
+from apps.communications.notifications import external_pagers
 from apps.communications.outbox.formats import (
     MessageContent,
     build_phone_call,
@@ -29,8 +29,7 @@ from apps.communications.outbox.formats import (
     is_email_provider,
 )
 from apps.communications.outbox.outbox import CORRECTION_PREFIX
-from apps.communications.paging import external_pagers
-from apps.communications.paging.messages import get_acknowledgement_url, get_outgoing_text
+from apps.communications.people.page_links import get_acknowledgement_url, get_outgoing_text
 from apps.communications.people.portal_email import send_email
 from apps.communications.people.push_service import send_push
 from apps.incidents.models import Incident
@@ -75,6 +74,9 @@ def get_send_method(notification: Notification) -> SendMethod:
         return _build_rejecting_method("Not sent: the page was already acknowledged or closed.")
     if notification.connection is None:
         return _get_builtin_method(notification)
+    if notification.connection.removed_at:
+        advice = " Update the incident at the pager by hand." if notification.trigger_id else ""
+        return _build_rejecting_method(f"The connection was removed.{advice}")
     chat_provider = get_chat_provider(notification.connection)
     if chat_provider is not None:
         return _get_chat_method(chat_provider, credentials.load_config(notification.connection), notification)
@@ -85,8 +87,6 @@ def get_send_method(notification: Notification) -> SendMethod:
     if notification.delivery_channel in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notification)
     if notification.trigger:
-        if notification.connection.removed_at:
-            return _build_rejecting_method("The connection was removed. Update the incident at the pager by hand.")
         call = external_pagers.build_state_change_call(notification.trigger, notification.pager_state)
         method = _get_call_method(provider, notification.connection, call)
         return SendMethod(method.send)  # setting a state twice is harmless, so a retry needs no lookup
@@ -326,7 +326,7 @@ def _build_chat_message(notification: Notification) -> Message:
         message = live_messages.build_card(notification, live_kind).message
     else:
         message = Message(
-            notification.text, mentions=tuple(notification.mentions), buttons=page_buttons.build_buttons(notification)
+            notification.text, mentions=tuple(notification.mentions), buttons=build_page_buttons(notification.page_id)
         )
 
     is_status_update = notification.update_id is not None

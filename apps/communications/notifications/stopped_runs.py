@@ -26,6 +26,7 @@ from apps.communications.chat import group_progress
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Notification, RouteTiming
 from apps.communications.notifications.direct_messages import post_and_mention
+from apps.communications.notifications.external_pagers import enqueue_trigger
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import MAX_NAMES_LISTED
 from apps.communications.notifications.routes import list_eligible_routes
@@ -37,7 +38,6 @@ from apps.communications.notifications.run_messages import (
 from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
-from apps.communications.paging.external_pagers import enqueue_trigger
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident

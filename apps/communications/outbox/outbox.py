@@ -18,6 +18,7 @@ from apps.communications.models import LiveMessage, LiveMessageKind, MentionPoli
 from apps.communications.outbox.formats import get_chat_provider
 from apps.core.clock import database_now
 from apps.deployments.validation import INVISIBLE_CHARS
+from apps.detection.models import Alert
 from apps.incidents.models import Incident
 from apps.incidents.terms import parse_severity
 from apps.providers.models import Connection
@@ -68,6 +69,7 @@ class NotificationFields(RelatedObjects, total=False):
     delivery_channel: str
     urgent: bool
     link_url: str
+    alert: Alert | None
     pager_state: str
     trigger: Notification
 

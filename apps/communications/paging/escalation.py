@@ -9,9 +9,10 @@ from apps.accounts.models import Person
 from apps.approvals.rules.slots import join_names
 from apps.communications import events
 from apps.communications.models import Page, PageLevel, PersonalChannel
+from apps.communications.notifications import external_pagers
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.outbox.outbox import RelatedObjects, enqueue
-from apps.communications.paging import external_pagers, messages, recipients
+from apps.communications.paging import messages, recipients
 from apps.core.clock import database_now
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event

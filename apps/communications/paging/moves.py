@@ -11,10 +11,10 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Page, PageLevel, PageState
-from apps.communications.notifications.alert_paging import has_unannounced_signal
 from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
 from apps.communications.notifications.personal_messages import URGENT_SEVERITIES, is_urgent
 from apps.communications.paging import lifecycle, recipients
+from apps.communications.paging.alert_paging import has_unannounced_signal
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.deployments.models import EnvironmentConnection

@@ -8,6 +8,7 @@ from django.db.models import Prefetch, Q, QuerySet
 
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.communications.models import Notification, Page, PageLevel
+from apps.detection.models import Alert
 from apps.incidents.models import Incident
 
 
@@ -47,11 +48,12 @@ def get_pages(incident: Incident, visibility: Visibility) -> QuerySet[Page]:
 
 
 def exclude_hidden_pages(notifications: QuerySet[Notification], visibility: Visibility) -> QuerySet[Notification]:
-    """Exclude the notifications about pages whose environment is outside `visibility`."""
+    """Exclude the notifications about pages and alerts whose environment is outside `visibility`."""
     if visibility.unrestricted:
         return notifications
     visible_pages = filter_by_visibility(Page.objects.all(), visibility)
-    return notifications.filter(Q(page=None) | Q(page__in=visible_pages))
+    visible_alerts = filter_by_visibility(Alert.objects.all(), visibility)
+    return notifications.filter(Q(page=None) | Q(page__in=visible_pages), Q(alert=None) | Q(alert__in=visible_alerts))
 
 
 def list_recipients(page: Page) -> list[Recipient]:

@@ -12,7 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.mail import EmailMessage
 
 from apps.communications.models import Notification
-from apps.communications.paging.messages import get_outgoing_text
+from apps.communications.people.page_links import get_outgoing_text
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 from rollback_portal.sdk.shared.smtp_replies import ReplyKind, SmtpReply, format_reply
 

@@ -10,9 +10,9 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from apps.communications.models import Device, Notification
-from apps.communications.paging.messages import get_acknowledgement_url
 from apps.communications.people import devices, web_push
 from apps.communications.people.messages import get_receipt_path, get_tracking_url
+from apps.communications.people.page_links import get_acknowledgement_url
 from apps.communications.people.preferences import is_in_quiet_hours
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk import http_client

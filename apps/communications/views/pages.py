@@ -18,7 +18,8 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.communications.models import Page
 from apps.communications.paging import lifecycle, recipients, status
-from apps.communications.paging.messages import INVALID_LINK_MESSAGE, describe_alert, get_linked_notification
+from apps.communications.paging.messages import describe_alert
+from apps.communications.people.page_links import INVALID_LINK_MESSAGE, get_linked_notification
 from apps.communications.views.shared_links import add_privacy_headers
 from apps.core.exceptions import NotFoundError
 

@@ -19,6 +19,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Report who would be paged now. An environment without a P0 or P1 alert rule or monitor has no result."""
     environment = context.environment
     rules = AlertRule.objects.filter(environment=environment, retired_at=None, severity__in=URGENT_SEVERITIES)
+    rules = rules.filter(connection__removed_at=None)  # includes the rules for any source
     monitors = Watch.objects.filter(environment=environment, ended_at=None, severity__in=URGENT_SEVERITIES)
     if not rules.exists() and not monitors.exists():
         return

@@ -11,7 +11,9 @@ from apps.accounts.models import Grant
 from apps.accounts.people.erasure import erase
 from apps.communications.models import Notification, Page
 from apps.communications.paging import lifecycle
+from apps.detection.models import AlertRule
 from apps.incidents.merging import merge
+from apps.incidents.scope import add_environments
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.communications.support.paging import get_link_path, list_paged_addresses, run_workers, skip_minutes
 from tests.incidents.factories import IncidentFactory
@@ -44,6 +46,20 @@ def test_page_of_hidden_environment_is_hidden_everywhere(team, pagerduty, browse
     run_workers()
     assert len(list_paths_with_title(team.primary)) == 5
     assert list_paths_with_title(member) == []
+
+
+def test_minor_alert_of_hidden_environment_is_hidden(team, chat, api_client_for):
+    member = create_member(team.environment.service)
+    billing = team.add_environment("billing", chat=chat)
+    AlertRule.objects.update(severity="P2")
+    incident = IncidentFactory(environment=team.environment, severity="P2")
+    add_environments(incident, [billing], by=team.primary)
+    team.send_alert("Ledger is slow", billing)
+    run_workers()
+    for name in ("messages", "timeline"):
+        path = f"/incidents/{incident.pk}/{name}"
+        assert b"Ledger is slow" in api_client_for(team.primary).get(path).content
+        assert b"Ledger is slow" not in api_client_for(member).get(path).content
 
 
 def test_only_responders_can_acknowledge(team, stella):

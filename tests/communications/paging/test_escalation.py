@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, Rotation
 from apps.accounts.on_call.rotations import create_override
 from apps.communications.models import Page
-from apps.communications.notifications import alert_paging
+from apps.communications.paging import alert_paging
 from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection
 from apps.incidents import lifecycle as incidents

@@ -8,9 +8,9 @@ from django.db import connection
 from apps.communications.events import NOTICE_FAILED
 from apps.communications.models import Notification, Page
 from apps.communications.notifications.delivery import MAX_ATTEMPTS
+from apps.communications.notifications.external_pagers import enqueue_trigger, queue_state_changes
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.paging import lifecycle
-from apps.communications.paging.external_pagers import enqueue_trigger, queue_state_changes
 from apps.communications.paging.pager_polling import poll_pagers
 from apps.incidents import lifecycle as incidents
 from apps.incidents.corrections import correct

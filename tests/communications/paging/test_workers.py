@@ -10,8 +10,8 @@ from django.db import connection, transaction
 from django.db.models import Min
 
 from apps.communications.models import Notification, Page, PersonalChannel
-from apps.communications.notifications import alert_paging, delivery
-from apps.communications.paging import lifecycle, moves
+from apps.communications.notifications import delivery
+from apps.communications.paging import alert_paging, lifecycle, moves
 from apps.communications.people.messages import enqueue_for_person
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert

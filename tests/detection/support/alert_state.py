@@ -10,7 +10,7 @@ from django.db.models import F
 from django.utils import timezone
 
 from apps.communications.models import Notification
-from apps.communications.notifications import alert_paging
+from apps.communications.paging import alert_paging
 from apps.deployments.models import EnvironmentConnection
 from apps.detection import alert_incidents
 from apps.detection.models import Alert

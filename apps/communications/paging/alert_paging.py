@@ -163,6 +163,7 @@ def _announce(incident: Incident, cause: lifecycle.PageCause) -> int:
             subject=messages.format_subject(page),
             incident=incident,
             page=page if is_urgent else None,
+            alert=None if is_urgent else cause.alert,
         )
     return queued_count
 

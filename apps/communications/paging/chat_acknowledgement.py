@@ -1,33 +1,33 @@
-"""The Acknowledge button on a page in chat."""
+"""Handles the Acknowledge button on a page in chat."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping
 
 from django.core.exceptions import ValidationError
 
 from apps.accounts import mfa_policy
 from apps.communications.chat import accounts
-from apps.communications.chat.buttons import MAX_REASON_LENGTH
-from apps.communications.models import Notification, Page
+from apps.communications.chat.buttons import ACKNOWLEDGE_PAGE, MAX_REASON_LENGTH
+from apps.communications.models import Page
+from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.paging import lifecycle, status
 from apps.core.exceptions import ApplicationError
 from apps.providers.models import Connection
-from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction
-
-ACKNOWLEDGE_PAGE = "acknowledge_page"
+from rollback_portal.sdk.capabilities.chat import ChatInteraction
 
 
-def build_buttons(notification: Notification) -> tuple[Button, ...]:
-    """Return the Acknowledge button if the notification is about a page."""
-    if notification.page_id is None:
-        return ()
-    return (Button("Acknowledge", ACKNOWLEDGE_PAGE, str(notification.page_id), tone="primary"),)
-
-
-def handle_click(connection: Connection, interaction: ChatInteraction, delivery_id: str) -> None:
-    """Acknowledge the page, and queue an ephemeral reply with the result."""
+def handle_webhook(
+    sender: object, *, connection: Connection, delivery: str, payload: Mapping[str, object], **_: object
+) -> None:
+    """If the webhook is a click on Acknowledge, acknowledge the page and queue an ephemeral reply with the result."""
+    provider = get_chat_provider(connection)
+    interaction = provider.parse_interaction(payload) if provider else None
+    if interaction is None or interaction.action != ACKNOWLEDGE_PAGE or not interaction.user:
+        return
     reply = _acknowledge(connection, interaction)
-    deduplication_key = f"pressed:{delivery_id}"[:MAX_REASON_LENGTH]
+    deduplication_key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
     enqueue(connection, reply, reason=deduplication_key, channel=interaction.channel, recipients=[interaction.user])
 
 
