@@ -30,6 +30,8 @@ logger = logging.getLogger(__name__)
 
 REOPEN_WINDOW = timedelta(days=1)  # a repeat after this declares a new incident
 MAX_INGESTION_TIME = timedelta(minutes=1)  # from receiving an alert to changing its incident
+# Replaces an alert's title in the incident's own records, whose readers may not see the alert's environment.
+ADDITIONAL_ENVIRONMENT_DESCRIPTION = "An alert fired in another affected environment."
 PAGE_INTERVAL = timedelta(minutes=15)
 MAX_PAGES_PER_INTERVAL = 5  # per incident
 
@@ -185,6 +187,8 @@ def _activate_group(
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
 
+    if environment.pk != incident.environment_id:
+        description = ADDITIONAL_ENVIRONMENT_DESCRIPTION
     is_urgent = not was_open or severity < incident.severity  # P0 is most severe
     incident = detections.escalate(
         incident, description=description, severity=severity, externally_visible=externally_visible
@@ -241,6 +245,8 @@ def _reopen(environment: Environment, group: Sequence[Activation], description: 
     incident = candidates.order_by("-resolved_at").first()
     if incident is None:
         return None
+    if environment.pk != incident.environment_id:
+        description = ADDITIONAL_ENVIRONMENT_DESCRIPTION
     try:
         return lifecycle.reopen(incident, by=SYSTEM, reason=f"The alert is still firing. {description}")
     except ApplicationError as error:  # such as another of its environments being archived

@@ -11,8 +11,8 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.scoped_channels import find_connection
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
 from apps.drills.states import DrillState

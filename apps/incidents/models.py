@@ -20,7 +20,7 @@ from apps.accounts.visibility import (
 )
 from apps.approvals.rules.vocabulary import get_incident_impacts
 from apps.deployments.models import Deployment, Environment, Service
-from apps.incidents.search.models import SearchDocument  # noqa: F401 # registers the model
+from apps.incidents.search_models import SearchDocument  # noqa: F401 # registers the model
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 

@@ -14,8 +14,8 @@ from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.communications.models import Notification
-from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.scoped_channels import find_connection
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead

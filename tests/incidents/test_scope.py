@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.accounts import permission_codes
 from apps.approvals.models import Rule
 from apps.communications.notifications import routes
+from apps.communications.outbox.route_matching import list_eligible_routes
 from apps.communications.status_page import public_page, uptime
 from apps.communications.status_page.banner import Banner
 from apps.communications.subscribers import mailing, subscriptions
@@ -283,7 +284,7 @@ def test_notification_rules_of_all_services_apply_once(environment, billing, inc
     for name, target, inbox in (("A", environment, "support"), ("B", billing, "support"), ("C", billing, "finance")):
         destination = {"connection": mail, "recipients": [f"{inbox}@agency.example"]}
         routes.create_route(organisation, by=admin, name=name, audience="public", service=target.service, **destination)
-    assert [route.name for route in routes.list_eligible_routes(incident, "public")] == ["A", "C"]
+    assert [route.name for route in list_eligible_routes(incident, "public")] == ["A", "C"]
 
 
 def test_update_needs_the_approval_that_any_affected_environment_requires(environment, billing, incident) -> None:

@@ -12,7 +12,7 @@ from apps.communications.updates.lifecycle import post_update
 from apps.drills.models import Drill
 from apps.incidents import lifecycle, merging, notes, scope
 from apps.incidents.models import Incident
-from apps.incidents.search.models import SearchDocument
+from apps.incidents.search_models import SearchDocument
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.timeline.audit_log import SYSTEM

@@ -22,9 +22,9 @@ from django.utils.text import slugify
 from apps.communications import events
 from apps.communications.chat import accounts, live_messages
 from apps.communications.models import IncidentChannel, LiveMessageKind, Notification
-from apps.communications.notifications.scoped_channels import CHAT_ROLE
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX, enqueue
+from apps.communications.outbox.scoped_channels import CHAT_ROLE
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_queue
 from apps.deployments.models import EnvironmentConnection

@@ -28,8 +28,8 @@ from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts, group_progress
 from apps.communications.chat.buttons import build_approval_buttons
 from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
-from apps.communications.notifications.routes import has_eligible_route
 from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.route_matching import has_eligible_route
 from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
 from apps.communications.time_format import format_local_time
 from apps.core.clock import clock_timestamp, database_now

@@ -26,12 +26,12 @@ from apps.communications.notifications.channels import format_channel_name
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import get_pending_approvers, list_notifications
-from apps.communications.notifications.scoped_channels import (
+from apps.communications.outbox.outbox import RelatedObjects, enqueue
+from apps.communications.outbox.scoped_channels import (
     CHAT_ROLE,
     list_connections,
     list_run_connections,
 )
-from apps.communications.outbox.outbox import RelatedObjects, enqueue
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 

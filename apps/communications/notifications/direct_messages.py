@@ -25,8 +25,8 @@ from apps.communications.models import Notification, PersonalChannel
 from apps.communications.notifications.external_pagers import enqueue_trigger
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import get_pending_approvers
-from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.outbox import RelatedObjects, enqueue
+from apps.communications.outbox.scoped_channels import find_connection, list_connections
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each

@@ -31,12 +31,12 @@ from apps.communications.notifications.corrections import apply_update_correctio
 from apps.communications.notifications.direct_messages import DIRECT_MESSAGE_HANDLERS
 from apps.communications.notifications.routes import route_update, send_to_newly_due_routes
 from apps.communications.notifications.scope_announcements import SCOPE_CHANGE_KINDS, announce_scope_changes
-from apps.communications.notifications.scoped_channels import (
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue, enqueue_thread_root, get_channel_mentions
+from apps.communications.outbox.scoped_channels import (
     CHAT_ROLE,
     find_connection,
 )
-from apps.communications.outbox.formats import get_chat_provider
-from apps.communications.outbox.outbox import enqueue, enqueue_thread_root, get_channel_mentions
 from apps.communications.subscribers.mailing import email_subscribers
 from apps.communications.updates import lifecycle
 from apps.communications.updates.auto_rollback_updates import (

@@ -20,7 +20,7 @@ from apps.communications.chat import group_progress
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.notifications.run_notifications import MAX_AGE, list_failure_recipients
-from apps.communications.notifications.scoped_channels import list_run_connections
+from apps.communications.outbox.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_each
 from apps.deployments.models import Pin
 from apps.rollbacks.groups.models import RollbackGroup

@@ -24,17 +24,17 @@ from apps.communications.models import (
     Subscription,
     Update,
 )
-from apps.communications.notifications.notices import Notice, send_notice
-from apps.communications.notifications.past_recipients import (
+from apps.communications.notifications.scope_announcements import announce_scope_changes
+from apps.communications.outbox.route_matching import list_eligible_routes
+from apps.communications.subscribers import mailing
+from apps.communications.subscribers.notices import Notice, send_notice
+from apps.communications.subscribers.past_recipients import (
     PastRecipient,
     Recipient,
     get_destinations,
     get_records,
     list_past_recipients,
 )
-from apps.communications.notifications.routes import list_eligible_routes
-from apps.communications.notifications.scope_announcements import announce_scope_changes
-from apps.communications.subscribers import mailing
 from apps.communications.updates import resolution
 from apps.communications.updates.approval import get_required_approval
 from apps.communications.updates.posting import lock_incident

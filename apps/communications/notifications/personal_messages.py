@@ -13,8 +13,8 @@ from apps.accounts.people.invitations import is_email_configured
 from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts
 from apps.communications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
-from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.outbox import RelatedObjects
+from apps.communications.outbox.scoped_channels import find_connection, list_connections
 from apps.communications.people.messages import enqueue_for_person
 from apps.incidents.models import Incident, Severity
 from apps.providers.models import Connection

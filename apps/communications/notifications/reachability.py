@@ -17,7 +17,7 @@ from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.models import Notification
 from apps.communications.notifications.personal_messages import RecipientChannels
-from apps.communications.notifications.scoped_channels import list_connections
+from apps.communications.outbox.scoped_channels import list_connections
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 
 NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."

@@ -2,31 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
-from uuid import UUID
+from collections.abc import Sequence
 
 from django.conf import settings
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
-from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.visibility import FULL_VISIBILITY
 from apps.communications import events
 from apps.communications.chat.role_mentions import resolve_mentions
 from apps.communications.models import Notification, NotifiedStatus, Route, RouteTiming, Update
-from apps.communications.notifications import past_recipients
 from apps.communications.notifications.merged_incidents import list_target_incidents
-from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.formats import get_call_builder, get_message_role, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
+from apps.communications.outbox.route_matching import list_eligible_routes
+from apps.communications.outbox.scoped_channels import find_connection
 from apps.communications.permissions import may_post_update
 from apps.communications.status_labels import MessageText
+from apps.communications.subscribers import past_recipients
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.playbook_messages import list_status_page_entries
 from apps.communications.updates.posting import AUDIENCE_LABELS, list_receiving_audiences
@@ -34,7 +32,6 @@ from apps.communications.updates.resolution import get_resolution_text
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Service
-from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.models import Client, Incident
 from apps.incidents.plain_text import clean_text
@@ -77,41 +74,6 @@ def send_manually(update: Update, route: Route, *, by: Person) -> int:
     if route not in list_eligible_routes(update.incident, update.audience):
         raise InvalidInputError(f"{route.name} is not in this update's audience. Nothing was sent.", field="route")
     return _queue_for_route(route, update)
-
-
-def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
-    """Return the routes that may receive the incident's updates for this audience, sorted by name."""
-    services = scope.get_services(scope.for_viewer(incident, FULL_VISIBILITY))
-    clients = incident.affected.exclude(client=None).values("client")
-    routes = Route.objects.select_related("connection").filter(
-        Q(service=None) | Q(service__in=services),
-        Q(client=None) | Q(client__in=clients),
-        organisation_id=incident.organisation_id,
-        audience__in=list_receiving_audiences(audience),
-        retired_at=None,
-    )
-    # `only_visible` limits a route to incidents that customers can see.
-    applicable_routes = [route for route in routes if incident.externally_visible or not route.only_visible]
-    return _drop_repeated(applicable_routes)
-
-
-def has_eligible_route(incident: Incident, connection: Connection) -> bool:
-    """Return whether any notification rule may send the incident's updates through the connection."""
-    return any(route.connection_id == connection.pk for route in list_eligible_routes(incident, Visibility.PUBLIC))
-
-
-def _drop_repeated(routes: list[Route]) -> list[Route]:
-    """Notify a destination once: if several services have notification rules for it, keep only the first service's."""
-    service_id_by_destination: dict[Hashable, UUID] = {}
-    distinct_routes = []
-    for route in routes:
-        if route.service_id:  # rules for all services are always kept
-            destination = (route.connection_id, route.timing, route.client_id, frozenset(route.recipients))
-            first_service_id = service_id_by_destination.setdefault(destination, route.service_id)
-            if route.service_id != first_service_id:
-                continue
-        distinct_routes.append(route)
-    return distinct_routes
 
 
 def _should_send_now(route: Route, update: Update) -> bool:

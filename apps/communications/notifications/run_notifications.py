@@ -19,7 +19,7 @@ from apps.communications.models import Notification
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.notifications.run_messages import format_ended_message, format_started_message
-from apps.communications.notifications.scoped_channels import list_run_connections
+from apps.communications.outbox.scoped_channels import list_run_connections
 from apps.core.task_isolation import load_rows, process_batch
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
 from apps.rollbacks.groups.models import RollbackGroup

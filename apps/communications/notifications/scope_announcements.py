@@ -15,10 +15,10 @@ from apps.communications import status_labels
 from apps.communications.chat.incident_channels import request_channel
 from apps.communications.chat.live_messages import is_internal_chat
 from apps.communications.models import NotifiedStatus
-from apps.communications.notifications.past_recipients import list_past_recipients, record_message
-from apps.communications.notifications.routes import has_eligible_route
-from apps.communications.notifications.scoped_channels import CHAT_ROLE
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.route_matching import has_eligible_route
+from apps.communications.outbox.scoped_channels import CHAT_ROLE
+from apps.communications.subscribers.past_recipients import list_past_recipients, record_message
 from apps.communications.updates.posting import lock_incident
 from apps.communications.updates.resolution import SWEEP_WINDOW
 from apps.core.task_isolation import process_each

@@ -29,15 +29,15 @@ from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.external_pagers import enqueue_trigger
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import MAX_NAMES_LISTED
-from apps.communications.notifications.routes import list_eligible_routes
 from apps.communications.notifications.run_messages import (
     StoppedMessage,
     build_stopped_group_message,
     build_stopped_message,
 )
-from apps.communications.notifications.scoped_channels import list_run_connections
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import NotificationFields, enqueue
+from apps.communications.outbox.route_matching import list_eligible_routes
+from apps.communications.outbox.scoped_channels import list_run_connections
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident

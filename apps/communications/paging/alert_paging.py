@@ -17,8 +17,8 @@ from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Notification, Page
 from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
 from apps.communications.notifications.personal_messages import URGENT_SEVERITIES
-from apps.communications.notifications.scoped_channels import find_connection, list_additional_connections
 from apps.communications.outbox.outbox import enqueue
+from apps.communications.outbox.scoped_channels import find_connection, list_additional_connections
 from apps.communications.paging import lifecycle, messages
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment, EnvironmentConnection

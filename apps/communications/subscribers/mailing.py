@@ -26,12 +26,11 @@ from apps.communications.models import (
     Subscription,
     Update,
 )
-from apps.communications.notifications import past_recipients
 from apps.communications.outbox.formats import is_email_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.status_labels import MessageText
 from apps.communications.status_page import shared_links
-from apps.communications.subscribers import email_texts, subscriptions
+from apps.communications.subscribers import email_texts, past_recipients, subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates.posting import list_receiving_audiences
 from apps.communications.updates.resolution import get_resolution_text

@@ -22,14 +22,14 @@ from apps.communications.models import (
     StatusPage,
     Subscription,
 )
-from apps.communications.notifications.notices import Notice, send_message, send_notice
-from apps.communications.notifications.past_recipients import (
+from apps.communications.status_labels import MessageText
+from apps.communications.subscribers import subscriptions
+from apps.communications.subscribers.notices import Notice, send_message, send_notice
+from apps.communications.subscribers.past_recipients import (
     Recipient,
     get_destinations,
     list_past_recipients,
 )
-from apps.communications.status_labels import MessageText
-from apps.communications.subscribers import subscriptions
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 

@@ -19,6 +19,7 @@ from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import routes as notification_routes
 from apps.communications.notifications.channels import Channel, get_channel_inventory
 from apps.communications.outbox import outbox
+from apps.communications.outbox.route_matching import list_eligible_routes
 from apps.communications.paging.status import exclude_hidden_pages
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
@@ -143,7 +144,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     unnotified_routes = []
     if latest_update:
         notified_ids = set(notifications.filter(update=latest_update).values_list("route_id", flat=True))
-        eligible_routes = notification_routes.list_eligible_routes(incident, latest_update.audience)
+        eligible_routes = list_eligible_routes(incident, latest_update.audience)
         unnotified_routes = [route for route in eligible_routes if route.pk not in notified_ids]
     context = {
         "notice_rows": notice_rows,

@@ -7,7 +7,7 @@ from math import ceil
 
 from django.apps import apps
 from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import Func, IntegerField, OuterRef, Q, QuerySet, TextField, UUIDField, Value
+from django.db.models import Func, IntegerField, Model, OuterRef, Q, QuerySet, TextField, UUIDField, Value
 from django.db.models.functions import Coalesce
 from django.db.models.lookups import GreaterThanOrEqual
 
@@ -17,7 +17,7 @@ from apps.accounts.search.query import SearchQuery
 from apps.accounts.visibility import Visibility, filter_by_visibility, filter_visible_to, get_internal_visibility
 from apps.deployments.models import Service
 from apps.incidents.models import AffectedEnvironment, Incident, IncidentQuerySet
-from apps.incidents.search.models import DocumentKind, SearchDocument
+from apps.incidents.search_models import DocumentKind, SearchDocument
 
 EXTERNAL_KINDS = (DocumentKind.TITLE, DocumentKind.EXTERNAL_UPDATE)
 MIN_PASTED_TERMS = 6
@@ -146,7 +146,7 @@ def _match_partly_hidden(visibility: Visibility) -> Q:
     hidden_duplicates = duplicates.exclude(pk__in=filter_by_visibility(duplicates, visibility).values("pk"))
     condition = Q(survivor__in=hidden_duplicates.values("merged_into"))
     for model in (AffectedEnvironment, apps.get_model("rollbacks", "Rollback")):
-        rows = model._default_manager.all()
+        rows: QuerySet[Model] = model._default_manager.all()
         hidden_rows = rows.exclude(pk__in=filter_by_visibility(rows, visibility).values("pk"))
         condition |= Q(survivor__in=hidden_rows.values_list(Coalesce("incident__merged_into", "incident")))
     return condition

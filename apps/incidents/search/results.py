@@ -15,7 +15,7 @@ from apps.core.pickers.normalisation import normalise_name
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.search import matching
-from apps.incidents.search.models import DocumentKind
+from apps.incidents.search_models import DocumentKind
 
 RESULT_FIELDS = (
     *("organisation", "number", "title", "severity", "state", "declared_at"),

@@ -10,8 +10,8 @@ from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
 from apps.incidents.models import Incident
 from apps.incidents.search.matching import get_readable_documents
-from apps.incidents.search.models import DocumentKind
 from apps.incidents.search.similarity import find_similar_incidents
+from apps.incidents.search_models import DocumentKind
 from apps.postmortems.models import Postmortem
 from apps.postmortems.states import PostmortemState
 from apps.rollbacks.models import Rollback
@@ -64,8 +64,8 @@ def _list_successful_rollbacks(incident: Incident, viewer: Principal) -> list[Ro
     return list(runs.select_related("approval_request").order_by("finished_at"))
 
 
-def _find_last_reopening(*incidents: Incident) -> Event | None:
-    return Event.objects.filter(incident__in=incidents, kind=events.REOPENED.name).order_by("seq").last()
+def _find_last_reopening(incident: Incident) -> Event | None:
+    return Event.objects.filter(incident=incident, kind=events.REOPENED.name).order_by("seq").last()
 
 
 def _get_resolution_note(incident: Incident, viewer: Principal) -> str:
@@ -75,8 +75,8 @@ def _get_resolution_note(incident: Incident, viewer: Principal) -> str:
         note_event = _find_resolution_note_event(source)
         if note_event is None:
             continue
-        reopening = _find_last_reopening(incident, source)
-        if reopening is None or reopening.seq < note_event.seq:
+        reopenings = Event.objects.filter(incident__in=[incident, source], kind=events.REOPENED.name)
+        if not reopenings.filter(seq__gt=note_event.seq or 0).exists():
             return events.NoteDetails.parse(note_event.details).note
     return ""
 

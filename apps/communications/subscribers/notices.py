@@ -12,17 +12,17 @@ from dataclasses import dataclass
 from uuid import uuid4
 
 from apps.communications.models import NotifiedStatus, Route, Subscription
-from apps.communications.notifications.past_recipients import (
+from apps.communications.outbox.formats import get_chat_provider, is_email_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.status_labels import MessageText
+from apps.communications.subscribers.mailing import enqueue_batches
+from apps.communications.subscribers.past_recipients import (
     PastRecipient,
     Recipient,
     Topic,
     get_destination,
     record_message,
 )
-from apps.communications.outbox.formats import get_chat_provider, is_email_provider
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.status_labels import MessageText
-from apps.communications.subscribers.mailing import enqueue_batches
 from apps.communications.subscribers.subscriptions import get_email_connection
 from apps.incidents.models import Incident
 
