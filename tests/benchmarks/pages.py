@@ -48,7 +48,7 @@ def main() -> None:
     create_instances(folder, list(COMPANIES))
     with ExitStack() as stack:
         instances = [stack.enter_context(run_instance(folder / name)) for name in COMPANIES]
-        readers = [stack.enter_context(start_reader(instance)) for instance in instances]
+        readers = [stack.enter_context(start_reader(instance.data)) for instance in instances]
         urls, *_ = [read_reply(reader) for reader in readers]
         print(format_table({url: measure_url(readers, url) for url in urls if re.search(args.only, url)}))
 
@@ -83,10 +83,10 @@ def run_instance(folder: Path) -> Iterator[Instance]:
 
 
 @contextmanager
-def start_reader(instance: Instance, *, crawl: bool = True) -> Iterator[Reader]:
-    """Start a reader within the instance."""
+def start_reader(data_dir: Path, *, crawl: bool = True) -> Iterator[Reader]:
+    """Start a reader. If the instance is stopped, only its databases are started."""
     code = f"from tests.benchmarks import page_reader; page_reader.serve_measurements({TEAM!r}, crawl={crawl})"
-    command = _build_shell_command(instance, code)
+    command = _build_shell_command(data_dir, code)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
         yield reader
 
@@ -126,11 +126,11 @@ def format_table(costs_by_url: Mapping[str, Sequence[PageCost]]) -> str:
 
 
 def _run_in_instance(instance: Instance, call: str) -> None:
-    subprocess.run(_build_shell_command(instance, f"from tests.benchmarks import filled; {call}"), check=True)
+    subprocess.run(_build_shell_command(instance.data, f"from tests.benchmarks import filled; {call}"), check=True)
 
 
-def _build_shell_command(instance: Instance, code: str) -> list[str]:
-    return [str(ROOT / "bin" / "portal"), "--data-dir", str(instance.data), "shell", "-v", "0", "-c", code]
+def _build_shell_command(data_dir: Path, code: str) -> list[str]:
+    return [str(ROOT / "bin" / "portal"), "--data-dir", str(data_dir), "shell", "-v", "0", "-c", code]
 
 
 def request_measurement(reader: Reader, url: str) -> Any:

@@ -43,8 +43,10 @@ def main() -> None:
     urls = [f"/search/?{urlencode({'q': query})}" for query in QUERIES]
     urls += [f"/api/v1/incidents?{urlencode({'q': query})}" for query in LIST_QUERIES]
     with ExitStack() as stack:
-        instances = [stack.enter_context(pages.run_instance(folder / size)) for size in SIZES]
-        large, tenfold = [stack.enter_context(pages.start_reader(instance, crawl=False)) for instance in instances]
+        # The instances stay stopped, because workers that monitor hundreds of environments would saturate the machine.
+        large, tenfold = [
+            stack.enter_context(pages.start_reader(folder / size / "data", crawl=False)) for size in SIZES
+        ]
         pages.read_reply(large)  # each reader first lists its URLs
         (incident_url,) = pages.read_reply(tenfold)
         urls.append(f"{incident_url}similar/")
