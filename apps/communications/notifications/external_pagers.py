@@ -50,7 +50,7 @@ def is_obsolete(notification: Notification) -> bool:
 
 
 def get_outdated_triggers() -> QuerySet[Notification]:
-    """Return the triggers that the pager has yet to be told to acknowledge or resolve.
+    """Return the triggers whose acknowledgement or resolution is not queued yet.
 
     A trigger that is still being delivered is left for later, so that its resolution cannot overtake it.
     """

@@ -75,7 +75,7 @@ def get_send_method(notification: Notification) -> SendMethod:
     if notification.connection is None:
         return _get_builtin_method(notification)
     if notification.connection.removed_at:
-        advice = " Update the incident at the pager by hand." if notification.trigger_id else ""
+        advice = " Update the incident at the pager manually." if notification.trigger_id else ""
         return _build_rejecting_method(f"The connection was removed.{advice}")
     chat_provider = get_chat_provider(notification.connection)
     if chat_provider is not None:

@@ -30,7 +30,7 @@ DELIVERY_TIMEOUT = timedelta(minutes=1)  # how long a failing delivery may delay
 
 @dataclass(frozen=True)
 class PageCause:
-    """The event that responders are told about."""
+    """The event that causes a page."""
 
     deduplication_key: str
     severity: str

@@ -81,7 +81,7 @@ def list_unacknowledged(incident: Incident) -> list[PagingStatus]:
 
 
 def describe_outcome(page: Page) -> str:
-    """Say why the page needs no further acknowledgement, or return "" if it is still triggered."""
+    """Explain why the page needs no further acknowledgement, or return "" if it is still triggered."""
     if page.resolved_at:
         return "This page is closed. There is nothing to acknowledge."
     if page.acknowledged_by:

@@ -32,7 +32,7 @@ class KeypressForm(forms.Form):
 
 @dataclass(frozen=True)
 class PageLink:
-    """What a secret link stands for."""
+    """The page and recipient that a secret link identifies."""
 
     page: Page
     recipient: Person
