@@ -17,7 +17,8 @@ from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.demo.access import has_controls
 from rollback_portal.distribution import VERSION
-from rollback_portal.menu import NavLink, build_menu, build_section_tabs
+from rollback_portal.menu import build_navigation
+from rollback_portal.sidebar import build_sidebar
 
 
 @dataclass(frozen=True)
@@ -33,7 +34,7 @@ class PendingItem:
 def page_shell(request: Request) -> dict[str, object]:
     """Return the context for the layout that surrounds every page. Anonymous requests get no navigation or queries.
 
-    Pending items are loaded lazily, because page fragments do not render the layout.
+    Navigation and pending items are loaded lazily, because page fragments do not render the layout.
     """
     person = getattr(request, "person", None)
     base_context = {
@@ -44,9 +45,7 @@ def page_shell(request: Request) -> dict[str, object]:
     }
     if person is None:
         return base_context
-    menu = build_menu(person, request.path)
     pending_items = SimpleLazyObject(lambda: list(_iter_pending_items(person, request)))
-    mobile_menu = SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu)
     return {
         **base_context,
         "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
@@ -56,9 +55,8 @@ def page_shell(request: Request) -> dict[str, object]:
             {"name": organisation.name, "id": organisation.pk, "current": organisation == request.organisation}
             for organisation in request.organisations
         ],
-        "nav": menu,
-        "mobile_nav": mobile_menu,
-        "section_tabs": build_section_tabs(person, request.path),
+        "navigation": SimpleLazyObject(lambda: build_navigation(person, request.path)),
+        "sidebar": SimpleLazyObject(lambda: build_sidebar(person)),
         "pending_items": pending_items,
         "search_limit": {"length": MAX_QUERY_LENGTH, "message": QUERY_TOO_LONG_MESSAGE},
     }
@@ -72,10 +70,6 @@ def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingIte
         yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
     for invitee in request.invitations:
         yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))
-
-
-def _sort_approvals_first(menu: list[NavLink]) -> list[NavLink]:
-    return sorted(menu, key=lambda section: section.title != "Approvals")
 
 
 def _get_shell_urls() -> dict[str, str]:

@@ -1,24 +1,25 @@
-"""The main navigation: seven sections and their pages."""
+"""The navigation: the sections of the sidebar and their pages."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import NamedTuple
+from dataclasses import dataclass, field
 
 from apps.accounts.actors import Principal
-from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, may_in_any_scope
 from apps.core.base_path import with_base_path, without_base_path
 
 
-class MenuItem(NamedTuple):
-    """A menu entry and the permission required to open it. `other_prefixes` are its subpages outside `url`."""
+@dataclass(frozen=True)
+class MenuItem:
+    """A page in the menu, and the permission required to open it."""
 
     title: str
     url: str
     permission: str = SEE_INTERNAL
-    other_prefixes: tuple[str, ...] = ()
+    other_prefixes: tuple[str, ...] = ()  # subpages outside `url`
+    group: str = ""  # its heading in the settings menu
+    keywords: str = ""  # other words that find it in the command palette
 
     @property
     def heading(self) -> str:
@@ -27,108 +28,155 @@ class MenuItem(NamedTuple):
         return name[0].upper() + name[1:]
 
 
-SECTIONS: dict[str, tuple[MenuItem, ...]] = {
-    "Overview": (MenuItem("Overview", "/"),),
-    "Incidents": (
-        MenuItem("All incidents", "/incidents/"),
-        MenuItem("On call", "/people/on-call/"),
-        MenuItem("Alerts", "/alerts/"),
-        MenuItem("Alert rules", "/alert-rules/", other_prefixes=("/automatic-rollbacks/alert-rules/",)),
-        MenuItem("Post-mortems", "/postmortems/"),
-        MenuItem("Metrics", "/incident-metrics/"),
-    ),
-    "Approvals": (
-        MenuItem("All approvals", "/approvals/"),
-        MenuItem("Break-glass history", "/approvals/break-glass/"),
-        MenuItem("Approval rules", "/rules/", other_prefixes=("/eligible-approvers/",)),
-    ),
-    "Rollbacks": (
-        MenuItem("All rollbacks", "/rollbacks/"),
-        MenuItem("Rollback log", "/rollbacks/log/"),
-        MenuItem("Automatic rollbacks", "/automatic-rollbacks/"),
-        MenuItem("Freezes", "/freezes/"),
-    ),
-    "Services": (MenuItem("Services", "/services/", other_prefixes=("/deployments/", "/archived-services/")),),
-    "Playbooks": (
-        MenuItem("All playbooks", "/playbooks/", other_prefixes=("/rollbacks/dry-runs/",)),
-        MenuItem("Decision matrix", "/matrix/"),
-        MenuItem("Drills", "/drills/"),
-    ),
-    "Settings": (
-        MenuItem("Users and roles", "/people/"),
-        MenuItem("Getting started", "/start/", ADMINISTER),
-        MenuItem("Connections", "/connections/"),
-        MenuItem("Runners", "/runners/"),
-        MenuItem("Status page", "/status-page/", ADMINISTER, other_prefixes=("/subscribers/", "/maintenance/")),
-        MenuItem("Notifications", "/notification-rules/", ADMINISTER),
-        MenuItem("Severities and clients", "/incidents/settings/"),
-        MenuItem("Service tokens", "/people/tokens/", ADMINISTER),
-        MenuItem("Audit log", "/audit/"),
-    ),
-}
+@dataclass(frozen=True)
+class Section:
+    """An entry in the sidebar. It opens `landing_url`, or else the first page that the viewer may open."""
+
+    title: str
+    icon: str
+    key: str  # the keyboard shortcut after "g"
+    pages: tuple[MenuItem, ...]
+    group: str = "Respond"
+    is_in_tab_bar: bool = False
+    landing_url: str = ""
+
+
+INCIDENT_PAGES = (
+    MenuItem("All incidents", "/incidents/", other_prefixes=("/checklist-items/",)),
+    MenuItem("Post-mortems", "/postmortems/"),
+)
+ROLLBACK_PAGES = (
+    MenuItem("All rollbacks", "/rollbacks/"),
+    MenuItem("Approvals", "/approvals/"),
+    MenuItem("Freezes", "/freezes/"),
+    MenuItem("Break-glass history", "/approvals/break-glass/"),
+)
+SERVICE_PAGES = (MenuItem("Services", "/services/", other_prefixes=("/deployments/", "/archived-services/")),)
+ON_CALL_PAGES = (
+    MenuItem("On call", "/people/on-call/", keywords="schedule rotation calendar"),
+    MenuItem("Working days", "/people/holidays/"),
+)
+PLAYBOOK_PAGES = (
+    MenuItem("All playbooks", "/playbooks/", other_prefixes=("/rollbacks/dry-runs/",), keywords="runbooks checklists"),
+    MenuItem("Decision matrix", "/matrix/"),
+    MenuItem("Drills", "/drills/"),
+)
+TEMPLATE_PAGES = (MenuItem("Message templates", "/message-templates/", keywords="slack email"),)
+STATUS_PAGES = (
+    MenuItem("Status page", "/status-page/", ADMINISTER),
+    MenuItem("Maintenance", "/maintenance/"),
+    MenuItem("Subscribers", "/subscribers/", ADMINISTER),
+)
+INSIGHT_PAGES = (
+    MenuItem("Insights", "/incident-metrics/", keywords="mttr dora"),
+    MenuItem("Rollback log", "/rollbacks/log/"),
+    MenuItem("Change report", "/audit/changes/", keywords="segregation of duties"),
+)
+SETTINGS_PAGES = (
+    MenuItem("Getting started", "/start/", ADMINISTER, group="Organisation"),
+    MenuItem("Severities and clients", "/incidents/settings/", group="Organisation"),
+    MenuItem("Audit log", "/audit/", group="Organisation"),
+    MenuItem("Users", "/people/", group="Access", keywords="invitations"),
+    MenuItem("Roles", "/people/roles/", group="Access", keywords="permissions"),
+    MenuItem("Groups", "/people/groups/", ADMINISTER, group="Access", keywords="sso"),
+    MenuItem("Service tokens", "/people/tokens/", ADMINISTER, group="Access"),
+    MenuItem("Access reviews", "/people/access/", ADMINISTER, group="Access"),
+    MenuItem("Approval rules", "/rules/", other_prefixes=("/eligible-approvers/",), group="Rules"),
+    MenuItem("Alert rules", "/alert-rules/", other_prefixes=("/automatic-rollbacks/alert-rules/",), group="Rules"),
+    MenuItem("Notification rules", "/notification-rules/", ADMINISTER, group="Rules", keywords="slack email"),
+    MenuItem("Automatic rollbacks", "/automatic-rollbacks/", group="Rules"),
+    MenuItem("Release verification", "/release-verification/", group="Rules"),
+    MenuItem("Connections", "/connections/", group="Integrations", keywords="integrations providers slack"),
+    MenuItem("Runners", "/runners/", group="Integrations"),
+)
+SETTINGS = Section("Settings", "settings", "e", SETTINGS_PAGES, group="Account", landing_url="/people/")
+SECTIONS = (
+    Section("Overview", "layout-grid", "o", (MenuItem("Overview", "/"),), is_in_tab_bar=True),
+    Section("Incidents", "flame", "i", INCIDENT_PAGES, is_in_tab_bar=True),
+    Section("Alerts", "bell", "a", (MenuItem("Alerts", "/alerts/"),)),
+    Section("Rollbacks", "undo-2", "r", ROLLBACK_PAGES, is_in_tab_bar=True),
+    Section("Services", "box", "s", SERVICE_PAGES, is_in_tab_bar=True),
+    Section("On call", "phone", "c", ON_CALL_PAGES),
+    Section("Playbooks", "book-open", "p", PLAYBOOK_PAGES, group="Prepare"),
+    Section("Message templates", "message-square", "m", TEMPLATE_PAGES, group="Prepare"),
+    Section("Status page", "globe", "t", STATUS_PAGES, group="Prepare"),
+    Section("Insights", "chart-column", "n", INSIGHT_PAGES, group="Prepare"),
+    SETTINGS,
+)
+MENU_PAGES = {page.url: page for section in SECTIONS for page in section.pages}
 
 
 @dataclass(frozen=True)
 class NavLink:
-    """A section of the menu, or a tab of a section. `key` is the keyboard shortcut after "g"."""
+    """A link to a section, or to a page of the current section."""
 
     title: str
     url: str
     current: bool
+    group: str
+    icon: str = ""
     key: str = ""
+    is_in_tab_bar: bool = False
 
 
-def build_menu(person: Person, path: str) -> list[NavLink]:
-    """Return the sections a person may open; status-only users get one."""
+@dataclass
+class Navigation:
+    """The links that a viewer sees on one page. Stakeholders have none."""
+
+    sections: list[NavLink] = field(default_factory=list)
+    tabs: list[NavLink] = field(default_factory=list)  # detail pages have breadcrumbs instead
+    settings_menu: list[NavLink] = field(default_factory=list)
+
+
+def build_navigation(viewer: Principal, path: str) -> Navigation:
+    """Return the navigation for the page at `path`."""
     path = without_base_path(path)
-    if not may_in_any_scope(person, SEE_INTERNAL):
-        return [NavLink("Status", with_base_path("/"), current=path == "/")]
-    current_section = find_section(path)
-    menu: list[NavLink] = []
-    for title, pages in SECTIONS.items():
-        # A section's keyboard shortcut is the first letter of its title that is still free.
-        used_keys = {section.key for section in menu}
-        key = next(letter for letter in title.lower() if letter not in used_keys)
-        landing_url = with_base_path(pages[0].url)
-        menu.append(NavLink(title, landing_url, current=title == current_section, key=key))
-    return menu
+    current_page = find_page(path)
+    allowed_urls = {page.url for page in list_allowed_pages(viewer)}
+    navigation = Navigation()
+    for section in SECTIONS:
+        pages = [page for page in section.pages if page.url in allowed_urls]
+        if not pages:
+            continue
+        is_current = current_page in section.pages
+        url = with_base_path(section.landing_url or pages[0].url)
+        link = NavLink(section.title, url, is_current, section.group, section.icon, section.key, section.is_in_tab_bar)
+        navigation.sections.append(link)
+        if not is_current:
+            continue
+        page_links = [NavLink(page.title, with_base_path(page.url), page is current_page, page.group) for page in pages]
+        if section is SETTINGS:
+            navigation.settings_menu = page_links
+        elif len(pages) > 1 and path in MENU_PAGES:
+            navigation.tabs = page_links
+    return navigation
 
 
-def build_section_tabs(person: Person, path: str) -> list[NavLink]:
-    """Return the tabs of the section if `path` is one of its pages. Detail pages have no tabs."""
-    path = without_base_path(path)
-    pages = SECTIONS.get(find_section(path), ())
-    if len(pages) < 2 or path not in {page.url for page in pages}:
-        return []
-    return [
-        NavLink(page.title, with_base_path(page.url), current=page.url == path)
-        for page in pages
-        if may_open(person, page)
-    ]
-
-
-def may_open(viewer: Principal, page: MenuItem) -> bool:
-    """Return whether the page is in the viewer's menu.
+def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
+    """Return the pages in the viewer's menu.
 
     Every page needs SEE_INTERNAL for at least one service or environment. Some pages need a further permission.
     """
     if not may_in_any_scope(viewer, SEE_INTERNAL):
-        return False
-    if page.permission == SEE_INTERNAL:
-        return True
-    return page.permission in get_permissions(viewer)
+        return []
+    permissions = {SEE_INTERNAL, *get_permissions(viewer)}
+    return [page for page in MENU_PAGES.values() if page.permission in permissions]
+
+
+def find_page(path: str) -> MenuItem | None:
+    """Return the menu page that has the longest prefix of `path`."""
+    page_by_prefix = {}
+    for page in MENU_PAGES.values():
+        for prefix in (page.url, *page.other_prefixes):
+            is_subpage = prefix != "/" and path.startswith(prefix)
+            if path == prefix or is_subpage:
+                page_by_prefix[prefix] = page
+    if not page_by_prefix:
+        return None
+    return page_by_prefix[max(page_by_prefix, key=len)]
 
 
 def find_section(path: str) -> str:
-    """Return the title of the section that has the longest prefix of `path`, or an empty string."""
-    section_by_prefix = {}
-    for title, pages in SECTIONS.items():
-        for page in pages:
-            for prefix in (page.url, *page.other_prefixes):
-                is_subpage = prefix != "/" and path.startswith(prefix)
-                if path == prefix or is_subpage:
-                    section_by_prefix[prefix] = title
-    if not section_by_prefix:
-        return ""
-    longest_prefix = max(section_by_prefix, key=len)
-    return section_by_prefix[longest_prefix]
+    """Return the title of the section that contains `path`, or an empty string."""
+    page = find_page(path)
+    return next((section.title for section in SECTIONS if page in section.pages), "")

@@ -15,7 +15,7 @@ from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
 from apps.incidents.permissions import can_see_internal, may_declare
 from apps.playbooks.permissions import may_edit
-from rollback_portal.menu import SECTIONS, may_open
+from rollback_portal.menu import MENU_PAGES, find_section, list_allowed_pages
 
 
 class Action(NamedTuple):
@@ -55,7 +55,9 @@ def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[Sear
     title_matches = []
     other_matches = []
     for page in _list_pages(viewer):
-        if not query.matches_text(f"{page.title} {page.detail} {without_base_path(page.url)}"):
+        path = without_base_path(page.url)
+        keywords = MENU_PAGES[path].keywords if path in MENU_PAGES else ""
+        if not query.matches_text(f"{page.title} {page.detail} {path} {keywords}"):
             continue
         if query.matches_text(page.title):
             title_matches.append(page)
@@ -68,11 +70,10 @@ def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[Sear
 def _list_pages(viewer: Principal) -> list[SearchResult]:
     """Return the menu pages that the viewer may open, followed by their personal pages."""
     pages = []
-    for section, section_pages in SECTIONS.items():
-        for page in section_pages:
-            if may_open(viewer, page):
-                detail = "" if section == page.heading else section
-                pages.append(SearchResult(page.heading, with_base_path(page.url), detail=detail))
+    for page in list_allowed_pages(viewer):
+        section = find_section(page.url)
+        detail = "" if section == page.heading else section
+        pages.append(SearchResult(page.heading, with_base_path(page.url), detail=detail))
     if not can_see_internal(viewer):
         pages.append(SearchResult("Status", with_base_path("/")))
     pages.append(

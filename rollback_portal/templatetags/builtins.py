@@ -25,6 +25,10 @@ register.simple_tag(assets.scripts, name="scripts")
 register.simple_tag(marks.icon, name="icon")
 register.simple_tag(marks.mark, name="mark")
 register.simple_tag(marks.severity, name="severity")
+register.simple_tag(marks.badge, name="badge")
+register.simple_tag(marks.environment_label, name="environment_label")
+register.simple_tag(marks.avatar, name="avatar")
+register.simple_tag(marks.person_label, name="person_label")
 register.simple_tag(times.render_timestamp, name="timestamp")
 register.simple_tag(times.countdown, name="countdown")
 register.simple_tag(times.elapsed, name="elapsed")
@@ -88,13 +92,6 @@ def get_status_page_labels() -> ModuleType:
 
 
 @register.simple_tag
-def current_time() -> str:
-    """Return the current time for the top bar, such as `14:11:24 AEST`."""
-    now = timezone.now()
-    return f"{timezone.localtime(now):%H:%M:%S} {times.get_zone_name(now)}"
-
-
-@register.simple_tag
 def vote_mark(state: object) -> marks.Mark:
     """Return a vote's mark, for its label and tone at the end of a row."""
     return marks.get_mark(state, "vote")
@@ -109,12 +106,6 @@ def step_label(state: object, label: str = "") -> SafeString:
         state_mark.tone,
         label or state_mark.label,
     )
-
-
-@register.inclusion_tag("parts/_live_icons.html")
-def live_icons() -> dict[str, object]:
-    """Render the live indicator's three icons, of which its state shows one."""
-    return {"live_icons": (("live", "radio"), ("reconnecting", "refresh-cw"), ("stale", "wifi-off"))}
 
 
 @register.inclusion_tag("parts/_progress_indicators.html")
@@ -174,6 +165,6 @@ def dialog(content: str, id: str, title: str, lead: str = "") -> SafeString:
         '<dialog class="dialog" id="{0}" aria-labelledby="{0}-title"><h2 id="{0}-title">{1}</h2>{2}{3}</dialog>',
         id,
         title,
-        format_html('<p class="second">{}</p>', lead) if lead else "",
+        format_html("<p>{}</p>", lead) if lead else "",
         content,
     )

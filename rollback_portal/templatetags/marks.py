@@ -8,6 +8,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.communications.status_labels import PARTS
+from apps.deployments.models import Environment
+from rollback_portal.templatetags.formatting import initials, visible
 
 
 @dataclass(frozen=True)
@@ -19,240 +21,242 @@ class Mark:
     label: str
 
 
-WAITING = Mark("waiting", "quiet", "Waiting")
-RUNNING = Mark("running", "moving", "Running")
-DONE = Mark("done", "proven", "Done")
-FAILED = Mark("failed", "broken", "Failed")
-UNKNOWN = Mark("unknown", "person", "Unknown")
-SKIPPED = Mark("skipped", "quiet", "Skipped")
-WARNING = Mark("person", "person", "Warning")
-CANCELLED = Mark("cancel", "ink", "Cancelled")
+WAITING = Mark("waiting", "neutral", "Waiting")
+RUNNING = Mark("progress", "progress", "Running")
+DONE = Mark("done", "success", "Done")
+FAILED = Mark("failed", "danger", "Failed")
+UNKNOWN = Mark("unknown", "warning", "Unknown")
+SKIPPED = Mark("skipped", "neutral", "Skipped")
+WARNING = Mark("warning", "warning", "Warning")
+CANCELLED = Mark("cancel", "plain", "Cancelled")
+
+INCIDENT_ICONS = {"investigating": "search", "identified": "crosshair", "monitoring": "eye"}
 
 MARKS: dict[str, dict[str, Mark]] = {
     "rollback": {
-        "awaiting_approval": Mark("person", "person", "Waiting for approval"),
-        "queued": Mark("waiting", "quiet", "Queued"),
+        "awaiting_approval": Mark("warning", "warning", "Waiting for approval"),
+        "queued": Mark("waiting", "neutral", "Queued"),
         "running": RUNNING,
-        "paused": Mark("paused", "ink", "Paused"),
-        "cancelling": Mark("cancel", "moving", "Cancelling"),
+        "paused": Mark("paused", "plain", "Paused"),
+        "cancelling": Mark("cancel", "progress", "Cancelling"),
         "cancelled": CANCELLED,
-        "needs_operator": Mark("person", "person", "Action needed"),
-        "succeeded": Mark("done", "proven", "Succeeded"),
+        "needs_operator": Mark("warning", "warning", "Action needed"),
+        "succeeded": Mark("done", "success", "Succeeded"),
         "failed": FAILED,
-        "rejected": Mark("failed", "broken", "Rejected"),
-        "expired": Mark("expired", "ink", "Expired"),
-        "superseded": Mark("skipped", "quiet", "Superseded"),
+        "rejected": Mark("failed", "danger", "Rejected"),
+        "expired": Mark("expired", "plain", "Expired"),
+        "superseded": Mark("skipped", "neutral", "Superseded"),
     },
     "step": {
         "pending": WAITING,
         "running": RUNNING,
-        "verifying": Mark("verifying", "moving", "Verifying"),
+        "verifying": Mark("progress", "progress", "Verifying"),
         "succeeded": DONE,
         "failed": FAILED,
         "skipped": SKIPPED,
         "unknown": UNKNOWN,
     },
     "attempt": {
-        "in_flight": Mark("running", "moving", "In flight"),
+        "in_flight": Mark("progress", "progress", "In flight"),
         "succeeded": DONE,
-        "rejected": Mark("failed", "broken", "Rejected"),
-        "not_sent": Mark("skipped", "quiet", "Not sent"),
+        "rejected": Mark("failed", "danger", "Rejected"),
+        "not_sent": Mark("skipped", "neutral", "Not sent"),
         "ambiguous": UNKNOWN,
-        "reconciled_applied": Mark("done", "proven", "Confirmed applied"),
-        "reconciled_not_applied": Mark("skipped", "quiet", "Confirmed not applied"),
-        "conflict": Mark("unknown", "person", "Conflict"),
+        "reconciled_applied": Mark("done", "success", "Confirmed applied"),
+        "reconciled_not_applied": Mark("skipped", "neutral", "Confirmed not applied"),
+        "conflict": Mark("unknown", "warning", "Conflict"),
     },
     "vote": {
-        "approved": Mark("done", "proven", "Approved"),
-        "approve": Mark("done", "proven", "Approved"),
-        "rejected": Mark("failed", "broken", "Rejected"),
-        "reject": Mark("failed", "broken", "Rejected"),
-        "waiting": Mark("waiting", "quiet", "Pending"),
-        "waiting_for_you": Mark("person", "person", "Waiting for you"),
-        "cannot": Mark("skipped", "quiet", "Not eligible"),
-        "withdrawn": Mark("cancel", "ink", "Withdrawn"),
+        "approved": Mark("done", "success", "Approved"),
+        "approve": Mark("done", "success", "Approved"),
+        "rejected": Mark("failed", "danger", "Rejected"),
+        "reject": Mark("failed", "danger", "Rejected"),
+        "waiting": Mark("waiting", "neutral", "Pending"),
+        "waiting_for_you": Mark("warning", "warning", "Waiting for you"),
+        "cannot": Mark("skipped", "neutral", "Not eligible"),
+        "withdrawn": Mark("cancel", "plain", "Withdrawn"),
     },
     "finding": {
-        "stop": Mark("failed", "broken", "Must fix"),
+        "stop": Mark("failed", "danger", "Must fix"),
         "warn": WARNING,
         "unknown": UNKNOWN,
-        "ok": Mark("done", "proven", "OK"),
+        "ok": Mark("done", "success", "OK"),
     },
     "alert": {
-        "firing": Mark("failed", "broken", "Firing"),
-        "changed": Mark("failed", "broken", "Firing, changed"),
-        "resolved": Mark("done", "quiet", "Resolved"),
+        "firing": Mark("failed", "danger", "Firing"),
+        "changed": Mark("failed", "danger", "Firing, changed"),
+        "resolved": Mark("done", "neutral", "Resolved"),
     },
     "rule_test": {
-        "applies": Mark("done", "proven", "Matches"),
-        "outranked": Mark("skipped", "ink", "Matches, not used"),
-        "monitoring_failure": Mark("none", "quiet", "No match"),
-        "label_mismatch": Mark("none", "quiet", "No match"),
-        "other_source": Mark("none", "quiet", "No match"),
+        "applies": Mark("done", "success", "Matches"),
+        "outranked": Mark("skipped", "plain", "Matches, not used"),
+        "monitoring_failure": Mark("none", "neutral", "No match"),
+        "label_mismatch": Mark("none", "neutral", "No match"),
+        "other_source": Mark("none", "neutral", "No match"),
     },
     "signal": {
-        "calm": Mark("done", "proven", "Normal"),
-        "high": Mark("person", "person", "Above threshold"),
-        "met": Mark("failed", "broken", "Triggered"),
-        "unknown": Mark("unknown", "person", "Unknown"),
+        "calm": Mark("done", "success", "Normal"),
+        "high": Mark("warning", "warning", "Above threshold"),
+        "met": Mark("failed", "danger", "Triggered"),
+        "unknown": Mark("unknown", "warning", "Unknown"),
     },
     "approval_request": {
-        "open": Mark("person", "person", "Waiting for approval"),
-        "approved": Mark("done", "proven", "Approved"),
-        "rejected": Mark("failed", "broken", "Rejected"),
-        "expired": Mark("expired", "ink", "Expired"),
-        "withdrawn": Mark("cancel", "ink", "Withdrawn"),
-        "consumed": Mark("done", "proven", "Used"),
+        "open": Mark("warning", "warning", "Waiting for approval"),
+        "approved": Mark("done", "success", "Approved"),
+        "rejected": Mark("failed", "danger", "Rejected"),
+        "expired": Mark("expired", "plain", "Expired"),
+        "withdrawn": Mark("cancel", "plain", "Withdrawn"),
+        "consumed": Mark("done", "success", "Used"),
     },
     "incident": {
-        "open": Mark("person", "person", "Open"),
-        "declared": Mark("person", "person", "Open"),
-        "investigating": Mark("person", "person", "Investigating"),
-        "identified": Mark("person", "person", "Identified"),
-        "rolling_back": Mark("running", "moving", "Rolling back"),
-        "monitoring": Mark("verifying", "moving", "Monitoring"),
-        "resolved": Mark("done", "proven", "Resolved"),
-        "closed": Mark("done", "proven", "Closed"),
+        "open": Mark("warning", "warning", "Open"),
+        "declared": Mark("warning", "warning", "Open"),
+        "investigating": Mark("warning", "warning", "Investigating"),
+        "identified": Mark("warning", "warning", "Identified"),
+        "rolling_back": Mark("progress", "progress", "Rolling back"),
+        "monitoring": Mark("progress", "progress", "Monitoring"),
+        "resolved": Mark("done", "success", "Resolved"),
+        "closed": Mark("done", "success", "Closed"),
     },
     "item": {
-        "open": Mark("waiting", "quiet", "Open"),
-        "undone": Mark("waiting", "quiet", "Open"),
-        "overdue": Mark("person", "person", "Overdue"),
+        "open": Mark("waiting", "neutral", "Open"),
+        "undone": Mark("waiting", "neutral", "Open"),
+        "overdue": Mark("warning", "warning", "Overdue"),
         "done": DONE,
-        "not_applicable": Mark("none", "quiet", "Not applicable"),
+        "not_applicable": Mark("none", "neutral", "Not applicable"),
     },
     "target": {
-        "usable": Mark("done", "proven", "Available"),
-        "unchecked": Mark("person", "person", "Not checked recently"),
-        "image_unconfirmed": Mark("unknown", "person", "Image not confirmed"),
-        "unusable": Mark("failed", "broken", "Unavailable"),
-        "unknown": Mark("unknown", "person", "Not checked yet"),
+        "usable": Mark("done", "success", "Available"),
+        "unchecked": Mark("warning", "warning", "Not checked recently"),
+        "image_unconfirmed": Mark("unknown", "warning", "Image not confirmed"),
+        "unusable": Mark("failed", "danger", "Unavailable"),
+        "unknown": Mark("unknown", "warning", "Not checked yet"),
     },
     "release": {
-        "live": Mark("done", "proven", "Live"),
-        "still_live": Mark("person", "person", "Still live"),
-        "unconfirmed": Mark("unknown", "person", "Live, unconfirmed"),
-        "rolling_out": Mark("running", "moving", "Rolling out"),
-        "stuck": Mark("person", "broken", "Rollout stuck"),
-        "rolled_back": Mark("failed", "broken", "Rolled back"),
-        "known_bad": Mark("failed", "broken", "Known bad"),
-        "previously_deployed": Mark("skipped", "quiet", "Previously deployed"),
-        "registered": Mark("waiting", "quiet", "Not seen live"),
-        "never_deployed": Mark("none", "quiet", "Never deployed"),
+        "live": Mark("done", "success", "Live"),
+        "still_live": Mark("warning", "warning", "Still live"),
+        "unconfirmed": Mark("unknown", "warning", "Live, unconfirmed"),
+        "rolling_out": Mark("progress", "progress", "Rolling out"),
+        "stuck": Mark("warning", "danger", "Rollout stuck"),
+        "rolled_back": Mark("failed", "danger", "Rolled back"),
+        "known_bad": Mark("failed", "danger", "Known bad"),
+        "previously_deployed": Mark("skipped", "neutral", "Previously deployed"),
+        "registered": Mark("waiting", "neutral", "Not seen live"),
+        "never_deployed": Mark("none", "neutral", "Never deployed"),
     },
     "verification": {
-        "pending": Mark("verifying", "moving", "Verification pending"),
-        "verified": Mark("done", "proven", "Verified"),
-        "failed": Mark("failed", "broken", "Verification failed"),
-        "inconclusive": Mark("unknown", "quiet", "Verification inconclusive"),
+        "pending": Mark("progress", "progress", "Verification pending"),
+        "verified": Mark("done", "success", "Verified"),
+        "failed": Mark("failed", "danger", "Verification failed"),
+        "inconclusive": Mark("unknown", "unknown", "Verification inconclusive"),
     },
     "readiness": {
-        "ready": Mark("done", "proven", "Ready"),
-        "at_risk": Mark("person", "person", "At risk"),
-        "not_ready": Mark("failed", "broken", "Not ready"),
-        "unknown": Mark("unknown", "quiet", "Unknown"),
+        "ready": Mark("done", "success", "Ready"),
+        "at_risk": Mark("warning", "warning", "At risk"),
+        "not_ready": Mark("failed", "danger", "Not ready"),
+        "unknown": Mark("unknown", "unknown", "Unknown"),
     },
     "health": {
-        "in_order": Mark("done", "proven", "Healthy"),
-        "broken": Mark("failed", "broken", "Above threshold"),
-        "unmeasured": Mark("unknown", "quiet", "No data"),
+        "in_order": Mark("dot", "success", "Healthy"),
+        "broken": Mark("failed", "danger", "Above threshold"),
+        "unmeasured": Mark("unknown", "unknown", "No data"),
     },
     "check": {
-        "passed": Mark("done", "proven", "Passed"),
+        "passed": Mark("done", "success", "Passed"),
         "failed": FAILED,
-        "running": Mark("verifying", "moving", "Checking"),
+        "running": Mark("progress", "progress", "Checking"),
         "pending": WAITING,
         "unknown": UNKNOWN,
     },
     "component": {
-        "working": Mark("done", "proven", PARTS["working"]),
-        "recovering": Mark("person", "person", PARTS["recovering"]),
-        "degraded": Mark("person", "person", PARTS["degraded"]),
-        "delayed": Mark("person", "person", PARTS["delayed"]),
-        "failing": Mark("failed", "broken", PARTS["failing"]),
-        "partial_outage": Mark("failed", "person", PARTS["partial_outage"]),
-        "major_outage": Mark("failed", "broken", PARTS["major_outage"]),
-        "maintenance": Mark("running", "moving", PARTS["maintenance"]),
-        "unknown": Mark("unknown", "quiet", PARTS["unknown"]),
+        "working": Mark("done", "success", PARTS["working"]),
+        "recovering": Mark("warning", "warning", PARTS["recovering"]),
+        "degraded": Mark("warning", "warning", PARTS["degraded"]),
+        "delayed": Mark("warning", "warning", PARTS["delayed"]),
+        "failing": Mark("failed", "danger", PARTS["failing"]),
+        "partial_outage": Mark("failed", "warning", PARTS["partial_outage"]),
+        "major_outage": Mark("failed", "danger", PARTS["major_outage"]),
+        "maintenance": Mark("progress", "progress", PARTS["maintenance"]),
+        "unknown": Mark("unknown", "unknown", PARTS["unknown"]),
     },
     "milestone": {
-        "declared": Mark("person", "ink", "Declared"),
-        "approved": Mark("done", "ink", "Approved"),
-        "started": Mark("running", "ink", "Started"),
-        "next_stage": Mark("running", "ink", "In progress"),
-        "delayed": Mark("paused", "person", "Delayed"),
-        "resumed": Mark("running", "ink", "Resumed"),
-        "undoing": Mark("cancel", "person", "Undoing"),
+        "declared": Mark("warning", "plain", "Declared"),
+        "approved": Mark("done", "plain", "Approved"),
+        "started": Mark("running", "plain", "Started"),
+        "next_stage": Mark("running", "plain", "In progress"),
+        "delayed": Mark("paused", "warning", "Delayed"),
+        "resumed": Mark("running", "plain", "Resumed"),
+        "undoing": Mark("cancel", "warning", "Undoing"),
         "failed": FAILED,
-        "cancelled": Mark("cancel", "ink", "Cancelled"),
-        "superseded": Mark("skipped", "ink", "Replaced"),
-        "finished": Mark("done", "proven", "Finished"),
+        "cancelled": Mark("cancel", "plain", "Cancelled"),
+        "superseded": Mark("skipped", "plain", "Replaced"),
+        "finished": Mark("done", "success", "Finished"),
         "checks_failed": FAILED,
-        "monitoring": Mark("verifying", "ink", "Monitoring"),
-        "resolved": Mark("done", "proven", "Resolved"),
-        "resolved_while_failing": Mark("done", "ink", "Resolved"),
-        "reopened": Mark("person", "person", "Reopened"),
-        "merged": Mark("skipped", "ink", "Merged"),
+        "monitoring": Mark("verifying", "plain", "Monitoring"),
+        "resolved": Mark("done", "success", "Resolved"),
+        "resolved_while_failing": Mark("done", "plain", "Resolved"),
+        "reopened": Mark("warning", "warning", "Reopened"),
+        "merged": Mark("skipped", "plain", "Merged"),
     },
     "phase": {
         "past": DONE,
-        "current": Mark("running", "moving", "Current"),
+        "current": Mark("progress", "progress", "Current"),
         "next": WAITING,
     },
     "indicator": {
         "lit": DONE,
-        "under_way": Mark("verifying", "moving", "In progress"),
+        "under_way": Mark("progress", "progress", "In progress"),
         "cannot_tell": UNKNOWN,
-        "disproved": Mark("failed", "broken", "Failed"),
-        "not_yet": Mark("waiting", "quiet", "Pending"),
+        "disproved": Mark("failed", "danger", "Failed"),
+        "not_yet": Mark("waiting", "neutral", "Pending"),
     },
     "connection": {
-        "works": Mark("done", "proven", "Connected"),
-        "refused": Mark("failed", "broken", "Rejected"),
-        "unchecked": Mark("waiting", "quiet", "Not checked"),
+        "works": Mark("done", "success", "Connected"),
+        "refused": Mark("failed", "danger", "Rejected"),
+        "unchecked": Mark("waiting", "neutral", "Not checked"),
         "unknown": UNKNOWN,
     },
     "runner": {
-        "pending": Mark("waiting", "quiet", "Not enrolled"),
-        "online": Mark("done", "proven", "Online"),
-        "offline": Mark("failed", "broken", "Offline"),
-        "revoked": Mark("cancel", "ink", "Revoked"),
+        "pending": Mark("waiting", "neutral", "Not enrolled"),
+        "online": Mark("done", "success", "Online"),
+        "offline": Mark("failed", "danger", "Offline"),
+        "revoked": Mark("cancel", "plain", "Revoked"),
     },
     "line": {
-        "understood": Mark("done", "proven", "Recognised"),
-        "person": Mark("waiting", "ink", "Manual step"),
-        "decision": Mark("person", "person", "Decision needed"),
-        "kept": Mark("none", "quiet", "Documentation only"),
+        "understood": Mark("done", "success", "Recognised"),
+        "person": Mark("waiting", "plain", "Manual step"),
+        "decision": Mark("warning", "warning", "Decision needed"),
+        "kept": Mark("none", "neutral", "Documentation only"),
     },
     "metric": {
-        "met": Mark("done", "proven", "On target"),
-        "near": Mark("person", "person", "Mostly on target"),
-        "missed": Mark("failed", "broken", "Off target"),
-        "nothing": Mark("waiting", "quiet", "No data"),
+        "met": Mark("done", "success", "On target"),
+        "near": Mark("warning", "warning", "Mostly on target"),
+        "missed": Mark("failed", "danger", "Off target"),
+        "nothing": Mark("waiting", "neutral", "No data"),
     },
     "postmortem": {
-        "draft": Mark("waiting", "quiet", "Draft"),
-        "reviewed": Mark("verifying", "moving", "Reviewed"),
-        "published": Mark("done", "proven", "Published"),
+        "draft": Mark("waiting", "neutral", "Draft"),
+        "reviewed": Mark("progress", "progress", "Reviewed"),
+        "published": Mark("done", "success", "Published"),
     },
     "drill": {
-        "expected": Mark("waiting", "quiet", "Not scheduled"),
-        "planned": Mark("waiting", "ink", "Scheduled"),
-        "overdue": Mark("person", "person", "Overdue"),
+        "expected": Mark("waiting", "neutral", "Not scheduled"),
+        "planned": Mark("waiting", "plain", "Scheduled"),
+        "overdue": Mark("warning", "warning", "Overdue"),
         "under_way": RUNNING,
         "held": DONE,
-        "called_off": Mark("cancel", "ink", "Cancelled"),
+        "called_off": Mark("cancel", "plain", "Cancelled"),
         "skipped": SKIPPED,
-        "worked": Mark("done", "proven", "Passed"),
-        "trouble": Mark("person", "person", "Passed with issues"),
-        "failed": Mark("failed", "broken", "Failed"),
+        "worked": Mark("done", "success", "Passed"),
+        "trouble": Mark("warning", "warning", "Passed with issues"),
+        "failed": Mark("failed", "danger", "Failed"),
     },
     "revision": {
-        "draft": Mark("waiting", "quiet", "Draft"),
-        "in_review": Mark("person", "person", "In review"),
-        "published": Mark("done", "proven", "Published"),
-        "superseded": Mark("none", "quiet", "Superseded"),
-        "retired": Mark("none", "quiet", "Retired"),
+        "draft": Mark("waiting", "neutral", "Draft"),
+        "in_review": Mark("warning", "warning", "In review"),
+        "published": Mark("done", "success", "Published"),
+        "superseded": Mark("none", "neutral", "Superseded"),
+        "retired": Mark("none", "neutral", "Retired"),
     },
 }
 
@@ -269,10 +273,12 @@ def get_mark(state: object, kind: str) -> Mark:
     return Mark(UNKNOWN.shape, UNKNOWN.tone, label or UNKNOWN.label)
 
 
+@cache
 def icon(name: str, size: int = 16) -> SafeString:
     """Render a decorative sprite icon, `size` pixels wide and hidden from screen readers."""
     return format_html(
-        '<svg class="icon" width="{0}" height="{0}" aria-hidden="true" focusable="false"><use href="{1}#{2}"/></svg>',
+        '<svg class="{0}" width="{1}" height="{1}" aria-hidden="true"><use href="{2}#{3}"/></svg>',
+        "mark" if name.startswith("mark-") else "icon",
         size,
         _get_sprite_url(),
         name,
@@ -287,19 +293,56 @@ def _get_sprite_url() -> str:
 def mark(state: object, kind: str = "rollback", label: str = "", size: int = 16, icon_only: bool = False) -> SafeString:
     """Render a state's icon and label. With `icon_only`, the label is for screen readers only."""
     state_mark = get_mark(state, kind)
+    label_format = '<span class="visually-hidden">{}</span>' if icon_only else "<span>{}</span>"
     return format_html(
-        '<span class="mark" data-tone="{}" data-mark="{}">{}<span class="{}">{}</span></span>',
+        '<span class="status status-{}" data-mark="{}">{}{}</span>',
         state_mark.tone,
         state_mark.shape,
         icon(f"mark-{state_mark.shape}", size),
-        "visually-hidden" if icon_only else "mark-word",
-        label or state_mark.label,
+        format_html(label_format, label or state_mark.label),
     )
 
 
-def severity(name: object) -> SafeString:
-    """Render an incident's severity as a badge."""
+def badge(state: object, kind: str = "rollback", label: str = "") -> SafeString:
+    """Render a state as a badge, for use beside a title."""
+    state_mark = get_mark(state, kind)
+    tone = state_mark.tone
+    icon_name = f"mark-{state_mark.shape}"
+    if kind == "incident" and state in INCIDENT_ICONS:
+        tone = "neutral"  # the severity beside it has the colour
+        icon_name = INCIDENT_ICONS[str(state)]
+    return format_html('<span class="badge badge-{}">{}{}</span>', tone, icon(icon_name), label or state_mark.label)
+
+
+def severity(name: object, large: bool = False, resolved: object = False) -> SafeString:
+    """Render an incident's severity as a badge, which is grey if `resolved` is true."""
     value = str(getattr(name, "value", name))
+    classes = ["severity", f"severity-{value.lower()}"]
+    if large:
+        classes.append("severity-large")
+    if resolved:
+        classes.append("is-resolved")
     return format_html(
-        '<span class="severity" data-severity="{0}"><span class="visually-hidden">Severity </span>{0}</span>', value
+        '<span class="{0}" data-severity="{1}"><span class="visually-hidden">Severity </span>{1}</span>',
+        " ".join(classes),
+        value,
     )
+
+
+def environment_label(environment: Environment) -> SafeString:
+    """Render the name of a service, followed by the name of its environment."""
+    return format_html(
+        '<span class="environment">{} <span class="environment-name">{}</span></span>',
+        visible(environment.service.name),
+        visible(environment.name),
+    )
+
+
+def avatar(name: object) -> SafeString:
+    """Render a person's initials, hidden from screen readers."""
+    return format_html('<span class="avatar" aria-hidden="true">{}</span>', initials(visible(name)))
+
+
+def person_label(name: object) -> SafeString:
+    """Render a person's avatar and name."""
+    return format_html('<span class="person">{}{}</span>', avatar(name), visible(name))

@@ -15,7 +15,7 @@
       for (const link of document.querySelectorAll('a[href*="#line-"]')) {
         const line = Number(link.hash.slice("#line-".length));
         const findingItem = link.closest("li");
-        const isError = Boolean(findingItem?.querySelector("[data-tone=broken]"));
+        const isError = Boolean(findingItem?.querySelector(".status-danger"));
         if (!findingsByLine.has(line) || isError) findingsByLine.set(line, { isError, text: findingItem?.querySelector("b")?.textContent ?? "" });
       }
       const rows = textarea.value.split("\n").map((_, index) => {

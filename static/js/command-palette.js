@@ -102,7 +102,8 @@
       if (dialog.open) dialog.close();
       else palette.open();
     });
-    document.querySelector(".search-button").addEventListener("click", (event) => {
+    document.addEventListener("click", (event) => {
+      if (!event.target.closest("[data-opens-palette]")) return;
       if (event.ctrlKey || event.metaKey || event.shiftKey) return; // opens the search page in a new tab or window
       event.preventDefault();
       palette.open();

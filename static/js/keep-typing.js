@@ -24,7 +24,7 @@
 
   function offerRestore(localDraft) {
     const banner = Object.assign(document.createElement("div"), { className: "banner" });
-    banner.dataset.tone = "person";
+    banner.classList.add("banner-warning");
     const message = document.createElement("p");
     message.textContent = `This browser has unsaved changes from ${new Date(localDraft.at).toLocaleString()}. `;
     const restoreButton = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Restore changes" });

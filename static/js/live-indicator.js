@@ -6,12 +6,7 @@
   let currentState = "", lastFocused = null;
 
   const formatTime = (lastMessageAt) => portal.wording(new Date(lastMessageAt), "seconds");
-  const formatAge = (lastMessageAt) => `${portal.age(Math.max(1, (Date.now() - lastMessageAt) / 1000))} ago`;
-  const labelsByState = {
-    live: (lastMessageAt) => ["Live", ` ${formatAge(lastMessageAt)}`],
-    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last update ${formatAge(lastMessageAt)}`]),
-    stale: (lastMessageAt) => [`Stale since ${formatTime(lastMessageAt)}`, ", not live"],
-  };
+  const LABELS = { live: "Live", reconnecting: "Reconnecting", stale: "Connection lost" };
 
   function setButtonsDisabled(disabled) {
     if (disabled) {
@@ -34,12 +29,12 @@
   document.addEventListener("portal:live", ({ detail: { state, heardAt: lastMessageAt, never: neverConnected } }) => {
     document.documentElement.dataset.pageLive = state;
     if (indicator) {
-      const [label, suffix] = labelsByState[state](lastMessageAt, neverConnected);
+      const isConnecting = state === "reconnecting" && neverConnected;
+      const label = isConnecting ? "Connecting" : LABELS[state];
       indicator.hidden = false;
       indicator.dataset.live = state;
-      const labelElement = indicator.querySelector("b"), suffixElement = indicator.querySelector(".live-more");
-      if (labelElement.textContent !== label) labelElement.textContent = label;
-      if (suffixElement.textContent !== suffix) suffixElement.textContent = suffix;
+      indicator.className = state === "live" || isConnecting ? "visually-hidden" : "connection-state badge badge-warning";
+      if (indicator.textContent !== label) indicator.textContent = label;
     }
     setButtonsDisabled(state === "stale");
     if (state === currentState) return;

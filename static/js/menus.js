@@ -1,15 +1,15 @@
 // Menus are <details> elements. An outside click or Escape closes them; Escape also restores focus.
 {
   // On a phone, the section's current tab may be beyond the edge of the screen.
-  const currentTab = document.querySelector(".content > .tabs [aria-current]");
+  const currentTab = document.querySelector(".page-tabs [aria-current]");
   if (currentTab) currentTab.parentElement.scrollLeft = currentTab.offsetLeft + (currentTab.offsetWidth - innerWidth) / 2;
 
-  const getOpenMenus = () => document.querySelectorAll("details.menu[open]");
+  const getOpenMenus = () => document.querySelectorAll("details.dropdown[open]");
   document.addEventListener("click", (event) => {
     for (const menu of getOpenMenus()) if (!event.composedPath().includes(menu)) menu.open = false;
   });
   // Not every browser opens a <details> element when a link points to its content.
-  const openLinkedMenu = () => document.getElementById(location.hash.slice(1))?.closest("details.menu")?.setAttribute("open", "");
+  const openLinkedMenu = () => document.getElementById(location.hash.slice(1))?.closest("details.dropdown")?.setAttribute("open", "");
   addEventListener("hashchange", openLinkedMenu);
   openLinkedMenu();
   document.addEventListener("keydown", (event) => {

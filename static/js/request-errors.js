@@ -8,7 +8,7 @@
     if (!banner || ctx?.sourceElement.matches("[data-stream]") || BACKGROUND_TRIGGERS.includes(ctx?.sourceEvent?.type)) return;
     const isReadOnly = ctx?.request.method === "GET";
     outcomeUnknown ||= !isReadOnly;
-    const advice = outcomeUnknown ? "Your change may or may not have been saved. Reload the page to check before you try again." : "Nothing was changed. Try again.";
+    const advice = outcomeUnknown ? "Your change may or may not have been saved. Reload the page to check before you try again." : "Try again.";
     banner.querySelector("[data-request-words]").textContent = prefix + advice;
     banner.hidden = false;
   }

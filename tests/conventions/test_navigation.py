@@ -9,15 +9,14 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from rollback_portal.menu import SECTIONS, find_section
+from rollback_portal.menu import MENU_PAGES, find_section
 from tests.security.actors import Actor
 from tests.security.path_parameters import build_path
 from tests.security.routes import PAGES
 from tests.security.table import find_access_rule
 from tests.security.world import build_tenant
 
-MENU_PAGES = {page.url: page for pages in SECTIONS.values() for page in pages}
-BREADCRUMBS_RE = re.compile(r'<(p|nav) class="crumbs".*?</\1>', re.DOTALL)
+BREADCRUMBS_RE = re.compile(r'<nav class="breadcrumb".*?</nav>', re.DOTALL)
 LINK_RE = re.compile(r'<a href="([^"]*)"[^>]*>(.*?)</a>', re.DOTALL)
 HEADING_RE = re.compile(r"<h1[^>]*>(.*?)</h1>", re.DOTALL)
 
@@ -30,7 +29,7 @@ def find_mismatches(path: str, html: str) -> Iterator[str]:
     breadcrumbs = BREADCRUMBS_RE.search(html)
     if page := MENU_PAGES.get(path):
         headings = [get_text(heading) for heading in HEADING_RE.findall(html)]
-        if path != "/" and headings != [page.heading]:  # the overview's heading is the current status
+        if headings != [page.heading]:
             yield f"the menu says “{page.heading}”, the heading {headings}"
         if breadcrumbs:
             yield "a menu page has tabs, not breadcrumbs"

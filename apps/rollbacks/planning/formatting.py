@@ -62,7 +62,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, object]:
         "label": "Data loss",
         "fact": fact.rstrip("."),
         "text": detail_text,
-        "tone": "person",  # the style for something that needs attention
+        "tone": "warning",
     }
 
 
@@ -74,7 +74,7 @@ def _build_database_cell(plan: PlanDocument) -> dict[str, object]:
             "label": "Data",
             "fact": "Overwritten by this plan",
             "text": "see “Cannot be undone” below",
-            "tone": "person",  # the style for something that needs attention
+            "tone": "warning",
         }
 
     schema_verdict = schema_compatibility.get_plan_verdict(plan)
@@ -116,7 +116,7 @@ def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> 
             "label": "Database",
             "fact": "May be incompatible with the target",
             "text": "breaking change since the target; see below",
-            "tone": "person",  # the style for something that needs attention
+            "tone": "warning",
         }
 
     count = len(schema_verdict["migrations"])

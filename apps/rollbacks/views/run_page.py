@@ -256,7 +256,7 @@ def _build_error_note(health: ChartData) -> dict[str, str]:
     """Return a note for the live version while its requests are failing."""
     if not health.is_failing:
         return {}
-    return {"note": "Error rate above threshold", "note_tone": "broken"}
+    return {"note": "Error rate above threshold", "note_tone": "danger"}
 
 
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
