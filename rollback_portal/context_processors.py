@@ -14,6 +14,7 @@ from django.utils.functional import SimpleLazyObject
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.demo.access import has_controls
 from rollback_portal.distribution import VERSION
@@ -29,6 +30,7 @@ class PendingItem:
     url: str
     due_at: datetime | None = None
     expires_at: datetime | None = None
+    approval_request: ApprovalRequest | None = None  # set for a vote
 
 
 def page_shell(request: Request) -> dict[str, object]:
@@ -64,7 +66,9 @@ def page_shell(request: Request) -> dict[str, object]:
 
 def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingItem]:
     for approval in lifecycle.list_awaiting_vote(person):
-        yield PendingItem(approval.decision_title, approval.url, approval.current_deadline, approval.expires_at)
+        yield PendingItem(
+            approval.decision_title, approval.url, approval.current_deadline, approval.expires_at, approval
+        )
     for acknowledgement in acknowledgements.get_pending_for_person(person):
         url = reverse("approvals:list") + "#debts"  # the anchor of the pending acknowledgements
         yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
