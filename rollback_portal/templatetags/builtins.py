@@ -16,7 +16,7 @@ from apps.communications import status_labels
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
 from rollback_portal.distribution import format_command
-from rollback_portal.templatetags import assets, bars, charts, formatting, marks, stems, times
+from rollback_portal.templatetags import assets, bars, charts, column_charts, formatting, marks, times
 
 register = template.Library()
 
@@ -37,7 +37,9 @@ register.simple_tag(bars.clock_bar, name="clock_bar")
 register.simple_tag(bars.recovery_rail, name="recovery_rail")
 register.simple_tag(bars.impact_bar, name="impact_bar")
 register.simple_tag(charts.error_chart, name="error_chart")
-register.simple_tag(stems.stem_chart, name="stem_chart")
+register.simple_tag(charts.sparkline, name="sparkline")
+register.simple_tag(column_charts.bar_chart, name="bar_chart")
+register.simple_tag(column_charts.line_chart, name="line_chart")
 register.simple_tag(format_command, name="cli_command")
 
 register.filter("attributes", flatatt)

@@ -1,95 +1,131 @@
-"""Chart geometry: the scales of both axes, and downsampling of readings for display."""
+"""The axes and the outer markup that all charts share.
 
-from collections.abc import Mapping, Sequence
+Horizontal positions are percentages and vertical positions are pixels, so a chart resizes without JavaScript and its
+text never stretches.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
-TOP_MARGIN, PLOT_HEIGHT, BOTTOM_MARGIN = 46.0, 126.0, 24.0  # px; the margins hold event and time labels
-MAX_POINTS = 300
-GRID_STEPS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 25]  # percent between grid lines
-GRID_ROWS = 4
-TOP_MARGIN_WITHOUT_EVENTS = 16.0
-# Fractions of the time that the readings span.
-MAX_EVENT_LEAD = 0.4  # how long before the first reading an event is still drawn
-LEFT_PADDING = 0.02
-RIGHT_PADDING = 0.07
-RIGHT_PADDING_AFTER_FALL = 0.15
+from django.utils import timezone
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
 
-Point = tuple[datetime, float | None]
+from rollback_portal.templatetags import times
+
+MIN_GRID_SPACING_PX = 48
+AXIS_LABEL_OFFSET_PX = 18
+TIME_STEPS = [timedelta(minutes=minutes) for minutes in (1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720)]
+MAX_TIME_LABELS = 5
+MAX_TIME_LABEL_X = 96  # percent; a label further right would be clipped
 
 
 @dataclass(frozen=True)
-class ChartFrame:
-    """Maps times (`start` to `end`) and values (0 to `max_value`) to coordinates. `top` is in pixels."""
+class ValueAxis:
+    """The y-axis: `intervals` steps up from zero, drawn `height` pixels high."""
+
+    step: float
+    intervals: int
+    height: int
+    unit: str
+
+    @classmethod
+    def fit(cls, peak: float, height: int, unit: str, min_step: float = 0.01) -> ValueAxis:
+        """Return an axis with round labels that reaches `peak`."""
+        max_intervals = max(2, height // MIN_GRID_SPACING_PX)
+        exact_step = max(peak / max_intervals, min_step)
+        magnitude = 10 ** math.floor(math.log10(exact_step))
+        step = next(factor * magnitude for factor in (1, 2, 5, 10) if factor * magnitude >= exact_step)
+        return cls(step, max(1, math.ceil(peak / step)), height, unit)
+
+    def y(self, value: float) -> float:
+        """Return the position of a value, in pixels from the top."""
+        fraction = min(1, value / (self.step * self.intervals))
+        return round(self.height * (1 - fraction), 1)
+
+    def render(self) -> SafeString:
+        """Render the grid lines and their labels."""
+        html = SafeString()
+        for index in range(self.intervals + 1):
+            value = index * self.step
+            html += format_html(
+                '<line class="{css}" x2="100%" y1="{y}" y2="{y}"/>'
+                '<text x="-8" y="{y}" dy="4" text-anchor="end">{label}</text>',
+                css="chart-grid" if index else "chart-axis",
+                y=self.y(value),
+                label=format_quantity(value, self.unit),
+            )
+        return html
+
+    def render_threshold(self, value: float | None) -> SafeString:
+        if value is None:
+            return SafeString()
+        return format_html('<line class="chart-threshold" x2="100%" y1="{0}" y2="{0}"/>', self.y(value))
+
+
+@dataclass(frozen=True)
+class TimeAxis:
+    """The x-axis of a time series."""
 
     start: datetime
     end: datetime
-    max_value: float
-    top: float
-
-    @property
-    def bottom(self) -> float:
-        """The y coordinate of zero, in pixels from the top."""
-        return self.top + PLOT_HEIGHT
-
-    @property
-    def height(self) -> float:
-        """The height of the whole chart, in pixels."""
-        return self.bottom + BOTTOM_MARGIN
 
     def x(self, timestamp: datetime) -> float:
-        """Return the horizontal position of a timestamp, in percent from the left."""
-        return round(100 * (timestamp - self.start) / (self.end - self.start), 2)
+        """Return the position of a time, in percent from the left."""
+        return round(100 * ((timestamp - self.start) / (self.end - self.start)), 2)
 
-    def y(self, value: float) -> float:
-        """Return the vertical position of a value, in pixels from the top."""
-        return round(self.bottom - PLOT_HEIGHT * min(value, self.max_value) / self.max_value, 1)
+    def render(self, plot_height: int) -> SafeString:
+        """Render labels at round times counted from local midnight, or dates if the axis spans several days."""
+        min_step = (self.end - self.start) / MAX_TIME_LABELS
+        whole_days = timedelta(days=min_step.days + 1)
+        step = next((step for step in TIME_STEPS if step >= min_step), whole_days)
+        midnight = timezone.localtime(self.start).replace(hour=0, minute=0, second=0, microsecond=0)
+        tick = midnight + step * math.ceil((self.start - midnight) / step)
+        html = SafeString()
+        while self.x(tick) <= MAX_TIME_LABEL_X:
+            label = f"{tick.day} {tick:%b}" if step.days else times.render_svg_time(tick)
+            if tick >= self.start:  # a daylight saving change can move the first ticks before the start
+                html += render_x_label(label, self.x(tick), plot_height)
+            tick += step
+        return html
 
 
-def downsample(points: Sequence[Point]) -> list[Point]:
-    """Reduce the readings to about MAX_POINTS, always keeping the latest."""
-    step = max(1, len(points) // MAX_POINTS)
-    *earlier_points, latest_point = points
-    return [*earlier_points[::step], latest_point]
+def format_quantity(value: float, unit: str) -> str:
+    """Join a number and its unit: `33%`, `300ms`."""
+    return f"{round(value, 2):g}{unit}"
 
 
-def build_frame(
-    points: Sequence[Point],
-    events: Sequence[Mapping[str, Any]],
-    limit: float | None,
-    now: datetime,
-    max_value: float | None,
-) -> ChartFrame:
-    """Choose the chart's time and value ranges to fit the points, the threshold (`limit`) and the events."""
-    first_reading_at, _ = points[0]
-    last_reading_at, _ = points[-1]
-    span = max(now - first_reading_at, timedelta(minutes=2))
+def join_html(fragments: Iterable[str]) -> SafeString:
+    """Concatenate fragments, escaping those that are not marked safe."""
+    return format_html_join("", "{}", ((fragment,) for fragment in fragments))
 
-    # Extend the time axis to the left for events shortly before the first reading. Older events are left out.
-    start = first_reading_at
-    earliest_event_at = first_reading_at - span * MAX_EVENT_LEAD
-    for event in events:
-        if event["at"] >= earliest_event_at:
-            start = min(start, event["at"] - span * LEFT_PADDING)
 
-    values = [value for _, value in points if value is not None]
-    # Once the line has fallen well below its peak, leave room to label the latest value on its right.
-    has_fallen = bool(values) and values[-1] < 0.6 * max(values)
-    right_padding = RIGHT_PADDING_AFTER_FALL if has_fallen else RIGHT_PADDING
-    return ChartFrame(
-        start=start,
-        end=max(now, last_reading_at) + span * right_padding,
-        max_value=max_value or _choose_max_value(values, limit),
-        top=TOP_MARGIN if events else TOP_MARGIN_WITHOUT_EVENTS,
+def render_x_label(label: str, x: float, plot_height: int) -> SafeString:
+    y = plot_height + AXIS_LABEL_OFFSET_PX
+    return format_html('<text x="{}%" y="{}" text-anchor="middle">{}</text>', x, y, label)
+
+
+def render_stretched(paths: SafeString, height: int) -> SafeString:
+    """Wrap paths, which cannot use percentages, in a view box of 100 units that fills the chart's width."""
+    return format_html('<svg viewBox="0 0 100 {}" preserveAspectRatio="none">{}</svg>', height, paths)
+
+
+def render_chart(layers: Iterable[SafeString], *, id: str, title: str, description: str, height: int) -> SafeString:
+    """Render a chart's layers, back to front, with its text alternative."""
+    return format_html(
+        '<div class="chart" id="{id}"><svg height="{height}" role="img" aria-label="{title}" '
+        'aria-describedby="{id}-desc"><desc id="{id}-desc">{description}</desc>{layers}</svg></div>',
+        id=id,
+        height=height,
+        title=title,
+        description=description,
+        layers=join_html(layers),
     )
 
 
-def _choose_max_value(values: Sequence[float], limit: float | None) -> float:
-    """Return a round maximum for the y-axis, at most 100, that fits the values and is well above the threshold."""
-    limit_with_headroom = limit * 1.4 if limit else 0
-    peak = max([*values, limit_with_headroom])
-    for step in GRID_STEPS:
-        if step * GRID_ROWS >= peak:
-            return step * GRID_ROWS
-    return 100
+def render_empty_chart(id: str, text: str) -> SafeString:
+    return format_html('<div class="chart chart-empty" id="{}"><p class="meta">{}</p></div>', id, text)

@@ -29,7 +29,6 @@ STATE_TRANSITION_MODULES = {
 # Modules whose raw HTML contains no untrusted input.
 RAW_HTML_MODULES = {
     "rollback_portal/templatetags/bars.py": "a constant attribute",
-    "rollback_portal/templatetags/charts.py": "constant text and individually escaped pieces",
 }
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {

@@ -1,8 +1,7 @@
-"""Template tags and filters for text, times, state marks, bars and charts, without a browser."""
+"""Template tags and filters for text, times, state marks and bars, without a browser."""
 
 from __future__ import annotations
 
-import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -10,7 +9,7 @@ import time_machine
 from django.template import engines
 from django.utils import timezone
 
-from rollback_portal.templatetags import bars, charts, formatting, marks, times
+from rollback_portal.templatetags import bars, formatting, marks, times
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 
@@ -163,53 +162,3 @@ def test_recovery_rail_labels_missed_target_and_rto() -> None:
 def test_recovery_rail_handles_future_start_and_past_end() -> None:
     assert bars.recovery_rail(NOW, NOW + timedelta(hours=1), NOW - timedelta(minutes=5))
     assert "100.0%" in bars.recovery_rail(NOW - timedelta(hours=2), NOW - timedelta(hours=1), NOW)
-
-
-def build_points(*values: float | None) -> list[tuple[datetime, float | None]]:
-    return [(NOW - timedelta(seconds=10 * (len(values) - number)), value) for number, value in enumerate(values)]
-
-
-def test_chart_has_text_summary_and_table() -> None:
-    html = charts.error_chart(
-        build_points(0.2, 12, 34.2),
-        [{"at": NOW - timedelta(seconds=25), "label": "v2.31.0", "rest": "live"}],
-        1.0,
-        NOW,
-        title="Share links",
-    )
-    assert "<title" in html
-    assert "last value 34.2%; threshold 1%; v2.31.0 at 14:14; times are in AEST." in html
-    assert "View as table" in html
-    assert ' style="' not in html
-
-
-def test_chart_line_has_gap_for_missing_readings() -> None:
-    path = charts.error_chart(build_points(1, 2, None, 3, 4), (), 1.0, NOW).split('class="line" d="')[1].split('"')[0]
-    # Each "M" (move to) starts a separate segment of the SVG path.
-    assert path.count("M") == 2
-
-
-@pytest.mark.parametrize("values", [(), (None,), (0.0,), (100.0, 100.0), (None, None, 5.0)])
-def test_chart_renders_edge_case_series(values: tuple[float | None, ...]) -> None:
-    assert charts.error_chart(build_points(*values), (), None, NOW)
-
-
-def test_latest_value_label_is_above_falling_line() -> None:
-    html = charts.error_chart(build_points(*[30] * 30, 20), (), 1.0, NOW)
-    label_y, point_y = re.findall(r'class="(?:strong now-word|now)" c?x="[^"]+" c?y="([^"]+)"', html)[::-1]
-    assert float(label_y) < float(point_y)
-
-
-def test_chart_escapes_event_labels() -> None:
-    html = charts.error_chart(build_points(1, 2), [{"at": NOW, "label": "<b>x</b>"}], 1.0, NOW)
-    assert "<b>x" not in html
-
-
-def test_chart_of_ten_thousand_readings_stays_small() -> None:
-    assert len(charts.error_chart(build_points(*[float(n % 30) for n in range(10_000)]), (), 1.0, NOW)) < 40_000
-
-
-def test_chart_keeps_its_event_markers_when_the_last_reading_is_missing() -> None:
-    html = charts.error_chart(build_points(1, 2, None), [{"at": NOW, "label": "Deployed"}], 1.0, NOW)
-    assert "Deployed" in html
-    assert "&lt;" not in html
