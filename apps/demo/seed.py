@@ -33,6 +33,7 @@ from apps.demo.history.schemas import backfill_schema_baselines
 from apps.demo.history.services import MAIN_REGION, update_public_urls
 from apps.demo.history.verification import Outage, verify_release
 from apps.demo.profile_data import TEAM_PROFILES
+from apps.demo.runner import enrol_runner
 from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
@@ -144,6 +145,7 @@ def _seed_history_and_incident(simulators: Simulators) -> None:
     has_no_history = environments.count() == 1  # HistoryReplay adds services, each with an environment in this region
     if has_no_history:
         HistoryReplay(main_environment, people).run(simulators)
+        enrol_runner(people["admin"], main_environment.connections.get(role="metrics").connection.base_url)
     with transaction.atomic():
         _open_status_page(environments.select_related("service").order_by("service__name"), people["admin"])
         _declare_incident(main_environment, people)

@@ -13,6 +13,7 @@ from rollback_portal.instance.privileges import DatabaseUser
 
 PYTHON = sys.executable
 WORKER_THREADS = 4  # concurrent rollbacks per worker
+RUNNER_FINAL_EXIT_CODES = (2, 3)  # misconfigured, revoked
 
 
 @dataclass(frozen=True)
@@ -29,10 +30,11 @@ class ChildSpec:
     sockets: Path | None = None  # recreated if it has been deleted
     lame_duck_seconds: float = 0.0  # how long it keeps serving after a stop signal
     liveness_file: Path | None = None  # the child is restarted if it stops touching this file
+    final_exit_codes: tuple[int, ...] = ()  # the child is not restarted after exiting with one of these
 
 
 # In shutdown order. The children of a stage are signalled together, and the next stage waits for them.
-SHUTDOWN_STAGES = (("worker", "web", "prepare", "setup-link"), ("simulators",), ("valkey",), ("postgres",))
+SHUTDOWN_STAGES = (("worker", "web", "runner", "prepare", "setup-link"), ("simulators",), ("valkey",), ("postgres",))
 
 
 def get_shutdown_stage(name: str) -> int:
@@ -71,6 +73,13 @@ def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> Ch
         str(data_dir.simulators),
     )
     return ChildSpec("simulators", command, env, output=data_dir.run / "simulators.txt")
+
+
+def build_runner(data_dir: DataDir) -> ChildSpec:
+    """Return the process spec of the demo's runner. It gets none of the portal's settings or secrets."""
+    options = ("--config", str(data_dir.runner / "runner.toml"), "--state-dir", str(data_dir.runner))
+    command = (PYTHON, "-m", "rollback_portal.runner", "run", *options)
+    return ChildSpec("runner", command, {}, final_exit_codes=RUNNER_FINAL_EXIT_CODES)
 
 
 def build_prepare(

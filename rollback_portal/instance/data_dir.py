@@ -43,6 +43,7 @@ class DataDir:
         self.listen_address = data / "door.json"
         self.databases = data / "databases"
         self.simulators = data / "simulators"
+        self.runner = data / "runner"  # the demo runner's configuration and state
         self.log = data / "log"
         self.run = data / "run"
 

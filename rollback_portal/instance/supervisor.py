@@ -236,6 +236,8 @@ class Supervisor:
         for supervised in self._children.values():
             if supervised.is_alive:
                 continue
+            if supervised.process and supervised.process.returncode in supervised.child.final_exit_codes:
+                continue
             if supervised.restart_at is None:
                 ran_stably = now - supervised.started_at > BACKOFF_RESET_SECONDS
                 if ran_stably:

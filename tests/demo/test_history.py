@@ -15,12 +15,14 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import get_active_pin
 from apps.deployments.registration import poll_and_register
 from apps.deployments.targets.candidates import resolve_target
+from apps.detection.models import Alert
 from apps.drills import reminders
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
+from apps.providers.models import Runner
 from apps.providers.simulation import Simulators
 from apps.readiness.checking import run_check
 from apps.rollbacks.groups import proposals
@@ -28,6 +30,7 @@ from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.models import Event
+from rollback_portal.runner.state import load_identity
 
 
 def list_not_ready() -> list[Environment]:
@@ -82,6 +85,10 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert not Deployment.objects.filter(live_periods__observations__samples=None, rolled_back_by__gt="").exists()
     target = resolve_target(open_incident.environment, None, open_incident.started_at, allow_unverified=False)
     assert (target.version, target.verification_state) == ("v2.30.4", "verified")
+
+    assert Alert.objects.exclude(incident=None).count() == len(data.INCIDENTS)
+    assert Alert.objects.firing().get().incident is None
+    assert load_identity(settings.DATA_DIR / "runner").id == str(Runner.objects.get().pk)
 
     group = RollbackGroup.objects.get()
     assert (open_incident.reference, group.state, group.members.count()) == ("INC-13", "succeeded", 3)

@@ -14,7 +14,7 @@ from rollback_portal.instance.data_dir import ROOT, DataDir
 from tests.instance.watching import eventually, find_pids_using_path, has_exited, wait_for_pid
 from tests.stories.demo import Demo
 
-CHILD_PROCESSES = ("postgres", "valkey", "simulators", "web", "worker")
+CHILD_PROCESSES = ("postgres", "valkey", "simulators", "web", "worker", "runner")
 
 
 def run_command(demo: Demo, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -20,7 +20,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.models import Update
 from apps.communications.notifications import dispatcher
 from apps.communications.updates import lifecycle as updates
-from apps.demo.history import data, services
+from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import replay_group, replay_rollback
 from apps.demo.history.verification import Outage, verify_release
@@ -34,6 +34,7 @@ from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.states import IncidentState
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
+from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Visibility
@@ -49,6 +50,8 @@ class ScheduledAction(NamedTuple):
 class HistoryReplay:
     """Creates the services in `data`, then replays its releases, incidents and drills in chronological order."""
 
+    alert_source: Connection  # created by `run`
+
     def __init__(self, portal: Environment, people: Mapping[str, Person]) -> None:
         """`portal` is the demo team's main environment, and `people` has one person per role slug."""
         self.portal = portal
@@ -63,6 +66,8 @@ class HistoryReplay:
     def run(self, simulators: Simulators) -> None:
         """Replay everything. Calls the simulators, so it must run outside a transaction."""
         self._create_services(simulators)
+        monitored_environments = Environment.objects.filter(organisation=self.organisation, name=services.MAIN_REGION)
+        self.alert_source = alerts.connect_alert_source(monitored_environments, self.people["admin"])
         for release in data.RELEASES:
             self.schedule.append(ScheduledAction(self._get_time(release), partial(self._release, release)))
         for incident in data.INCIDENTS:
@@ -74,6 +79,7 @@ class HistoryReplay:
                 self.schedule.sort(key=lambda scheduled: scheduled.timestamp)
                 timestamp, action = self.schedule.pop(0)
                 action(timestamp)
+            alerts.deliver(self.alert_source, alerts.UNMATCHED_ALERT, self.now - 35 * MINUTE)
 
     def _get_time(self, entry: data.PastRelease | data.PastIncident | data.PastDrill) -> datetime:
         day = self.now.date() - timedelta(days=entry.days_ago)
@@ -160,6 +166,7 @@ class HistoryReplay:
                 environments=[ImpactChange(other) for other in other_environments],
             )
         _backdate_declaration(incident, declared_at)
+        alerts.deliver(self.alert_source, alerts.build_incident_alert(incident), declared_at + MINUTE / 2)
         self._post_update(incident, investigating_text, IncidentState.INVESTIGATING, declared_at + MINUTE)
 
         response_minutes = past.duration_minutes - past.detection_minutes
@@ -185,6 +192,7 @@ class HistoryReplay:
         Update.objects.filter(pk=update.pk).update(created_at=timestamp, routed_at=timestamp, mailed_at=timestamp)
 
     def _resolve(self, incident: Incident, past: data.PastIncident, timestamp: datetime) -> None:
+        alerts.deliver(self.alert_source, alerts.build_incident_alert(incident), timestamp - MINUTE, fires=False)
         with backdated(timestamp):
             incidents.resolve(incident, by=self.commander)
         _, _, resolved_text = past.updates

@@ -2,6 +2,7 @@
 
 import os
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.distribution import format_command
@@ -21,6 +22,7 @@ from rollback_portal.instance.terminal import (
     timed_step,
     translate_resource_errors,
 )
+from rollback_portal.runner.state import load_identity, save_identity
 
 READY_TIMEOUT_SECONDS = 90.0  # for the web server and a worker
 SIMULATORS_TIMEOUT_SECONDS = 30.0
@@ -122,7 +124,16 @@ class Startup:
         environment.save_listen_address(self._data_dir.listen_address, self._listen_address)
         environment.save(self._data_dir.environment, _select_product_env(self._env))
         setup_url = self._start_web_and_workers()
+        if self._is_demo:
+            self._start_runner()
         self._print_ready_message(setup_url)
+
+    def _start_runner(self) -> None:
+        """Start the runner that the demo data enrolled, if any. The portal's URL may have changed since then."""
+        identity = load_identity(self._data_dir.runner)
+        if identity is not None:
+            save_identity(self._data_dir.runner, replace(identity, url=self._env["BASE_URL"]))
+            self._supervisor.start(children.build_runner(self._data_dir))
 
     def _start_simulators(self) -> None:
         port = ports.choose_simulator_port(self._data_dir.simulators / "port", self._options.port)
