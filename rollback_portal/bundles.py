@@ -63,6 +63,7 @@ SCRIPTS = (
     "theme-switch",
     "dialogs",
     "menus",
+    "sidebar",
     "unsaved-guard",
     "shortcuts",
     "request-errors",

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from django.http import HttpResponse
+from django.shortcuts import render
+from django.views.decorators.http import require_GET
+
 from apps.accounts.models import Person
+from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.detection.received_alerts import get_visible_alerts
 from apps.incidents.models import Incident
@@ -39,3 +44,9 @@ def build_sidebar(person: Person) -> Sidebar:
         alert_count=get_visible_alerts(person).firing().count(),
         may_declare=bool(may_declare(person)),
     )
+
+
+@require_GET
+def sidebar_fragment(request: Request) -> HttpResponse:
+    """Render only the sidebar, from which an open page refreshes its counts and incidents."""
+    return render(request, "shell/_sidebar.html")

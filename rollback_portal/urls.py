@@ -3,7 +3,7 @@
 from django.conf import settings
 from django.urls import URLPattern, URLResolver, include, path
 
-from rollback_portal import client_zipapp, health, webhooks
+from rollback_portal import client_zipapp, health, sidebar, webhooks
 from rollback_portal.api import get_api_urls
 from rollback_portal.gallery import gallery
 from rollback_portal.metrics import metrics
@@ -17,6 +17,7 @@ handler500 = "rollback_portal.errors.server_error"
 urlpatterns: list[URLPattern | URLResolver] = [
     path("readyz", health.readiness, name="readyz"),
     path("metrics", metrics, name="metrics"),
+    path("sidebar/", sidebar.sidebar_fragment, name="sidebar"),
     path("rollback-portal.pyz", client_zipapp.download, name="client_file"),
     path("runner.pyz", client_zipapp.download_runner, name="runner_zipapp"),
     path("hooks/<str:provider>/<str:source>", webhooks.receive_webhook, name="webhook"),

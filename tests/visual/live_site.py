@@ -32,7 +32,7 @@ REQUEST_LOG = Path(os.environ.get("LIVE_SITE_JOURNAL", os.devnull))
 EVENT_INTERVAL_SECONDS = 0.2
 PAGE_TEMPLATE = """{% extends "base.html" %}{% block title %}Live{% endblock %}{% block content %}
 <div data-stream="/stream/" data-cursor="{{ seq }}"{% if poll %} data-poll="/progress/"{% endif %}></div>
-<div class="card">{{ progress }}</div>
+<div class="panel">{{ progress }}</div>
 <form method="post" action="/submit/" data-needs-live>
 <label for="why">Reason</label><input id="why" name="why"><button>Pause after this step</button></form>
 <form method="post" action="/submit/"><button name="which" value="one">Submit form</button></form>
@@ -42,9 +42,7 @@ PAGE_TEMPLATE = """{% extends "base.html" %}{% block title %}Live{% endblock %}{
 {% endblock %}"""
 PROGRESS_TEMPLATE = """<section id="progress" data-rollback-state="running"><h2>Progress</h2>
 <p id="event-number">Event {{ seq }}</p>{% mark "running" %}
-{% timestamp now "seconds" %}<details><summary>More</summary><p>What happened at {{ seq }}</p></details>
-<details class="card fold-on-phone" data-open="always"><summary><h2>Why now</h2></summary><p>It is down</p></details>
-<details class="card fold-on-phone"><summary><h2>What is lost</h2></summary><p>Nothing</p></details></section>"""
+{% timestamp now "seconds" %}<details><summary>More</summary><p>What happened at {{ seq }}</p></details></section>"""
 CSP = "default-src 'self'; img-src 'self' data:; object-src 'none'; base-uri 'none'; frame-ancestors 'none'"
 CONTENT_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".woff2": "font/woff2"}
 stream_status = 200

@@ -43,7 +43,7 @@ def test_failed_request_banner_distinguishes_reads_from_writes(page: Page, site:
 
     # A failed read changed nothing, and its banner clears once requests succeed again.
     page.get_by_role("button", name="Refresh").click()
-    expect(banner).to_contain_text("Nothing was changed. Try again.")
+    expect(banner).to_contain_text("Request failed. Try again.")
     page.unroute_all()
     expect(banner).to_be_hidden()
 

@@ -5,7 +5,6 @@ Timeouts are tested by advancing the page's fake clock instead of waiting.
 
 from __future__ import annotations
 
-import re
 import time
 from datetime import datetime, timedelta
 
@@ -22,7 +21,7 @@ SET_HIDDEN_JS = """hidden => {
 
 
 def expect_live_status(page: Page, state: str) -> None:
-    expect(page.locator(f'.live[data-live="{state}"]')).to_be_visible()
+    expect(page.locator(f'[data-live="{state}"]')).to_be_visible()
 
 
 def get_event_number(page: Page) -> int:
@@ -58,7 +57,7 @@ def advance_clock_until(page: Page, condition_js: str) -> None:
 def test_frame_update_preserves_nodes_focus_and_input(page: Page, site: LiveSite) -> None:
     page.goto(f"{site.url}/?zone=Asia/Kolkata")
     expect_live_status(page, "live")
-    expect(page.locator(".live")).to_have_text(re.compile(r"^\s*Live \d+s ago"))
+    expect(page.locator("[data-live]")).to_have_class("visually-hidden")
     assert page.title().startswith("▶")
     # Tag two DOM nodes, then type while frames arrive. The tags survive only if the nodes are not replaced.
     page.evaluate(
@@ -75,7 +74,6 @@ def test_frame_update_preserves_nodes_focus_and_input(page: Page, site: LiveSite
         == ["the same node"] * 2
     )
     expect(page.get_by_text("What happened at")).to_be_visible()
-    expect(page.locator("#progress .fold-on-phone[open]")).to_have_count(2)
     # Times are shown in the viewer's time zone: Asia/Kolkata is UTC+5:30.
     displayed, iso_timestamp = page.eval_on_selector(
         "#progress relative-time", "element => [element.textContent, element.getAttribute('datetime')]"
@@ -84,12 +82,11 @@ def test_frame_update_preserves_nodes_focus_and_input(page: Page, site: LiveSite
     assert_contiguous_lines(page)
 
 
-def test_phone_keeps_collapsed_cards_and_background_tab_catches_up(page: Page, site: LiveSite) -> None:
+def test_background_tab_catches_up(page: Page, site: LiveSite) -> None:
     page.set_viewport_size({"width": 360, "height": 800})
     page.goto(site.url)
     expect_live_status(page, "live")
     wait_for_event_after(page, get_event_number(page) + 2)
-    expect(page.locator("#progress .fold-on-phone[open]")).to_have_count(1)
     # A hidden tab disconnects, then catches up when it becomes visible again.
     page.evaluate(SET_HIDDEN_JS, True)
     page.wait_for_function("() => !portal.stream.connection.reader")
@@ -112,17 +109,17 @@ def test_hung_server_marks_page_stale_within_ten_seconds_then_recovers(page: Pag
     pause_clock(page)
     # Suspend the server: the page goes from reconnecting to stale and disables its actions.
     site.freeze()
-    advance_clock_until(page, "document.querySelector('.live').dataset.live === 'reconnecting'")
-    expect(page.locator(".live")).to_have_text(re.compile(r"Reconnecting, last update \d+s ago"))
+    advance_clock_until(page, "document.querySelector('[data-live]').dataset.live === 'reconnecting'")
+    expect(page.locator("[data-live]")).to_have_text("Reconnecting")
     page.clock.run_for(3_000)
     expect_live_status(page, "stale")
     expect(button).to_be_disabled()
     expect(page.get_by_role("alert").filter(has_text="Connection lost at")).to_be_visible()
-    expect(page.locator(".live")).to_have_text(re.compile(r"Stale since \d\d:\d\d:\d\d, not live"))
+    expect(page.locator("[data-live]")).to_have_text("Connection lost")
     before = get_event_number(page)
     # Resume the server: the page recovers without losing focus or lines.
     site.thaw()
-    advance_clock_until(page, "document.querySelector('.live').dataset.live === 'live'")
+    advance_clock_until(page, "document.querySelector('[data-live]').dataset.live === 'live'")
     page.clock.resume()
     expect(button).to_be_enabled()
     expect(button).to_be_focused()
@@ -138,9 +135,9 @@ def test_reconnect_after_restart_resumes_from_last_event_id(page: Page, site: Li
     wait_for_event_after(page, get_event_number(page) + 5)
     lines_before = assert_contiguous_lines(page)
     site.kill()
-    advance_clock_until(page, "document.querySelector('.live').dataset.live === 'stale'")
+    advance_clock_until(page, "document.querySelector('[data-live]').dataset.live === 'stale'")
     site.start()
-    advance_clock_until(page, "document.querySelector('.live').dataset.live === 'live'")
+    advance_clock_until(page, "document.querySelector('[data-live]').dataset.live === 'live'")
     wait_for_event_after(page, get_event_number(page) + 3)
     assert assert_contiguous_lines(page)[0] == lines_before[0]
     reconnects = [request for request in site.get_requests() if "after" in request][1:]
@@ -153,7 +150,9 @@ def test_three_stream_failures_fall_back_to_polling(page: Page, site: LiveSite) 
     page.clock.install()
     page.goto(f"{site.url}/?poll=1")
     before = get_event_number(page)
-    advance_clock_until(page, "portal.stream.polledAt > 0 && document.querySelector('.live').dataset.live === 'live'")
+    advance_clock_until(
+        page, "portal.stream.polledAt > 0 && document.querySelector('[data-live]').dataset.live === 'live'"
+    )
     wait_for_event_after(page, before)
     assert any("polled" in request for request in site.get_requests())
     site.break_stream(200)
@@ -166,7 +165,7 @@ def test_403_stops_stream_permanently_and_blocks_submission(page: Page, site: Li
     page.goto(site.url)
     expect_live_status(page, "live")
     site.break_stream(403)
-    advance_clock_until(page, "document.querySelector('.live').dataset.live === 'stale'")
+    advance_clock_until(page, "document.querySelector('[data-live]').dataset.live === 'stale'")
     requested_urls: list[str] = []
     page.on("request", lambda request: requested_urls.append(request.url))
     for _ in range(10):

@@ -12,6 +12,8 @@ from django.test import Client
 from django.utils import timezone
 
 from rollback_portal import gallery
+from rollback_portal.menu import SECTIONS
+from rollback_portal.templatetags.marks import MARKS
 from tests.visual.conftest import ROOT
 
 STATIC = ROOT / "static"
@@ -27,8 +29,8 @@ def test_vendored_files_match_documented_hashes() -> None:
         assert f"sha384-{base64.b64encode(digest).decode()}" == integrity
 
 
-def test_run_page_is_at_most_ten_files_and_80_kb_without_fonts() -> None:
-    html = render_to_string("gallery/run.html", gallery.build_sample_context(timezone.now()))
+def test_page_is_at_most_ten_files_and_80_kb_without_fonts() -> None:
+    html = render_to_string("gallery.html", gallery.build_sample_context(timezone.now()))
     asset_urls = re.findall(r'(?:href|src)="(/static/[^"#]+)', html)
     files = [html.encode(), *(Client().get(url).getvalue() for url in set(asset_urls) if not url.endswith(".woff2"))]
     assert len(files) <= 10
@@ -44,14 +46,11 @@ def test_initial_fonts_are_at_most_60_kb() -> None:
 
 def test_every_referenced_icon_exists() -> None:
     sprite = set(re.findall(r'<symbol id="([\w-]+)"', (STATIC / "icons" / "sprite.svg").read_text()))
-    for page in gallery.PAGES:
-        referenced_icons = set(
-            re.findall(
-                r"sprite\.svg#([\w-]+)",
-                render_to_string(f"gallery/{page}.html", gallery.build_sample_context(timezone.now())),
-            )
-        )
-        assert referenced_icons <= sprite
+    templates = "".join(path.read_text() for path in (ROOT / "templates").rglob("*.html"))
+    referenced_icons = set(re.findall(r'\bicon[ =]"([\w-]+)"', templates))
+    referenced_icons |= {f"mark-{mark.shape}" for marks in MARKS.values() for mark in marks.values()}
+    referenced_icons |= {section.icon for section in SECTIONS}
+    assert referenced_icons - sprite == set()
 
 
 def test_stylesheets_use_colour_tokens() -> None:
