@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
 from tests.screens import DESKTOP_SCREEN, SMALL_PHONE_SCREEN
 from tests.stories.cast import list_accessibility_issues
@@ -13,7 +14,8 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 def test_sidebar_lists_most_severe_incidents_and_refreshes(settings, ada, monkeypatch):
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "true")
-    IncidentFactory.create_batch(19, organisation=ada.organisation, severity="P3", title="x" * 200)
+    environment = EnvironmentFactory(service__organisation=ada.organisation)
+    IncidentFactory.create_batch(19, environment=environment, severity="P3", title="x" * 200)
     IncidentFactory(severity="P0", title="Another tenant's outage")
     with localhost_site(settings) as base_url, open_page(base_url) as page:
         page.set_viewport_size(DESKTOP_SCREEN)
@@ -22,7 +24,7 @@ def test_sidebar_lists_most_severe_incidents_and_refreshes(settings, ada, monkey
         expect(sidebar.get_by_role("link", name="Incidents 19")).to_be_visible()
         page.wait_for_load_state()
 
-        IncidentFactory(organisation=ada.organisation, severity="P1", title="Checkout fails")
+        IncidentFactory(environment=environment, severity="P1", title="Checkout fails")
         page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
         links = sidebar.get_by_role("navigation", name="Incident shortcuts").get_by_role("link")
         expect(links.first).to_contain_text("Checkout fails")
