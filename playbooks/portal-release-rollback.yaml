@@ -73,7 +73,7 @@ inputs:
     title: Expected impact
     default: share links and assets may not open for a few minutes
   pagerduty_incident:
-    title: PagerDuty incident ID or number (optional)
+    title: PagerDuty incident ID or number
   migration:
     title: Timestamp of the migration to revert (leave empty to keep it)
 

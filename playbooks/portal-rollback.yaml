@@ -57,7 +57,7 @@ approvals:                                          # the team's rule narrows th
 
 inputs:
   impact: {title: Expected impact, default: the portal may be slow for a minute}
-  setting: {title: "Environment variable to restore (optional)"}
+  setting: {title: "Environment variable to restore"}
   migration: {title: "Timestamp of the migration to revert (leave empty to keep it)"}
   revoke_share_tokens: {title: Revoke share links signed by the release, kind: yes_no, default: "yes"}
   agencies:

@@ -39,7 +39,6 @@ STYLESHEETS = (
     "search",
     "document",
     "editor",
-    "step-conversion",
     "import-review",
     "runners",
 )

@@ -73,7 +73,6 @@ class ScheduleForm(forms.Form):
 
     def __init__(self, data: QueryDict | None = None, *, person: Person, playbook: Playbook) -> None:
         super().__init__(data)
-        self.auto_id = "schedule_%s"  # the page has another form with an environment
         eligible = get_drill_environments(person, playbook.slug)
         bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 from uuid import UUID
 
 from django.contrib import messages
 from django.contrib.auth.decorators import login_not_required
+from django.forms import Form
 from django.http import HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
@@ -37,6 +39,14 @@ from apps.playbooks.permissions import may_read
 
 MAX_PAST_DRILLS = 20
 MAX_SCHEDULES = 20  # a playbook's own page lists its schedules too
+
+
+class DrillMode(StrEnum):
+    """The tabs of the page that creates a drill."""
+
+    START = "start"
+    SCHEDULE = "schedule"
+    UNATTENDED = "unattended"
 
 
 @dataclass(frozen=True)
@@ -78,7 +88,9 @@ def plan_drill(request: Request, slug: str) -> HttpResponse:
     """Schedule a playbook's next drill. The page also has the forms for ad hoc and unattended drills."""
     may_declare(request.person).raise_if_denied()
     playbook = get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
-    form = _build_plan_form(request, playbook, request.POST or None)
+    if request.method == "GET":
+        return _render_requested_tab(request, playbook)
+    form = _build_plan_form(request, playbook, request.POST)
     if form.is_valid():
         try:
             lifecycle.plan(playbook, by=request.person, **form.cleaned_data)
@@ -88,7 +100,7 @@ def plan_drill(request: Request, slug: str) -> HttpResponse:
         else:
             messages.success(request, "Drill scheduled. The leader is reminded one week in advance.")
             return redirect("drills:drills")
-    return _render_plan_page(request, playbook, form=form)
+    return _render_plan_page(request, playbook, DrillMode.SCHEDULE, form)
 
 
 @require_POST
@@ -98,7 +110,7 @@ def start_drill(request: Request, slug: str) -> HttpResponse:
     playbook = get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
     form = StartForm(request.POST, person=request.person, playbook=playbook)
     if not form.is_valid():
-        return _render_plan_page(request, playbook, start_form=form)
+        return _render_plan_page(request, playbook, DrillMode.START, form)
     drill = lifecycle.start(playbook, by=request.person, **form.cleaned_data)
     messages.success(request, "Drill started. Proceed as in a real incident. Each step is timed.")
     return redirect(f"{reverse('rollbacks:new')}?incident={drill.incident_id}&playbook={slug}&kind={playbook.kind}")
@@ -122,7 +134,7 @@ def create_schedule(request: Request, slug: str) -> HttpResponse:
         else:
             messages.success(request, "Pre-approval requested. Drills start after it is granted.")
             return redirect(f"{reverse('drills:drills')}#unattended")
-    return _render_plan_page(request, playbook, schedule_form=form)
+    return _render_plan_page(request, playbook, DrillMode.UNATTENDED, form)
 
 
 @require_POST
@@ -154,23 +166,23 @@ def _build_plan_form(request: Request, playbook: Playbook, form_data: QueryDict 
     return PlanForm(form_data, initial=initial, person=request.person)
 
 
-def _render_plan_page(
-    request: Request,
-    playbook: Playbook,
-    *,
-    form: PlanForm | None = None,
-    start_form: StartForm | None = None,
-    schedule_form: ScheduleForm | None = None,
-) -> HttpResponse:
-    """Render the page's three forms, including the submitted one with its errors."""
-    forms = {
-        "form": form or _build_plan_form(request, playbook),
-        "start_form": start_form or StartForm(person=request.person, playbook=playbook),
-        "schedule_form": schedule_form or ScheduleForm(person=request.person, playbook=playbook),
-    }
-    context = {"playbook": playbook, "schedules": _list_schedule_rows(request.person, playbook=playbook), **forms}
-    has_errors = any(page_form.errors for page_form in forms.values())
-    return render(request, "drills/plan.html", context, status=422 if has_errors else 200)
+def _render_requested_tab(request: Request, playbook: Playbook) -> HttpResponse:
+    mode = request.GET.get("mode")
+    if mode == DrillMode.SCHEDULE:
+        plan_form = _build_plan_form(request, playbook)
+        return _render_plan_page(request, playbook, DrillMode.SCHEDULE, plan_form)
+    if mode == DrillMode.UNATTENDED:
+        schedule_form = ScheduleForm(person=request.person, playbook=playbook)
+        return _render_plan_page(request, playbook, DrillMode.UNATTENDED, schedule_form)
+    start_form = StartForm(person=request.person, playbook=playbook)
+    return _render_plan_page(request, playbook, DrillMode.START, start_form)
+
+
+def _render_plan_page(request: Request, playbook: Playbook, mode: DrillMode, form: Form) -> HttpResponse:
+    context: dict[str, object] = {"playbook": playbook, "mode": mode, "form": form}
+    if mode == DrillMode.UNATTENDED:
+        context["schedules"] = _list_schedule_rows(request.person, playbook=playbook)
+    return render(request, "drills/plan.html", context, status=422 if form.errors else 200)
 
 
 @require_GET

@@ -21,7 +21,7 @@
       const rows = textarea.value.split("\n").map((_, index) => {
         const row = Object.assign(document.createElement("li"), { textContent: index + 1 });
         const finding = findingsByLine.get(index + 1);
-        if (finding) Object.assign(row, { title: finding.text, className: finding.isError ? "stops" : "warns" });
+        if (finding) Object.assign(row, { title: finding.text, className: finding.isError ? "has-error" : "has-warning" });
         return row;
       });
       gutter.replaceChildren(...rows);

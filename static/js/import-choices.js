@@ -24,7 +24,7 @@
 
   function settle(scopeId) {
     for (const form of page.querySelectorAll("form:has(select)")) form.reset(); // show what the server stored
-    if (rejection) (document.getElementById(rejection.scopeId) ?? page.querySelector(".page-head")).append(rejection.reason);
+    if (rejection) (document.getElementById(rejection.scopeId) ?? page.querySelector(".content")).append(rejection.reason);
     if (document.activeElement === document.body || !document.activeElement.checkVisibility()) restoreFocus(scopeId);
     const failure = rejection?.reason ?? document.querySelector(".messages > [role=alert]:not([hidden])");
     failure?.scrollIntoView({ block: "nearest" });
@@ -32,20 +32,20 @@
 
   // The control is gone: focus the one that took its place.
   function restoreFocus(scopeId) {
-    const controls = document.getElementById(scopeId)?.querySelectorAll("button[name], .step-menu > summary, [data-update], a.button") ?? [];
+    const controls = document.getElementById(scopeId)?.querySelectorAll("button[name], .dropdown > summary, [data-update], a.button") ?? [];
     const successor = [...controls].find((control) => control.checkVisibility());
     if (successor) successor.focus();
     else page.querySelector("[aria-current]").focus({ preventScroll: true });
   }
 
   if (page) {
-    const list = page.querySelector(".drafts"), selected = list?.querySelector("[aria-current]");
+    const list = page.querySelector("#drafts"), selected = list?.querySelector("[aria-current]");
     if (selected) list.scrollTop = selected.offsetTop - list.clientHeight / 2;
     page.addEventListener("submit", (event) => {
       event.preventDefault();
       const { target: form, submitter } = event;
       if (!submitter || submitter.ariaBusy) return;
-      submitter.closest("details.menu")?.removeAttribute("open");
+      submitter.closest("details.dropdown")?.removeAttribute("open");
       enqueue(submitter, "POST", form.action, Object.fromEntries(new FormData(form, submitter)));
     });
     page.addEventListener("change", ({ target }) => {

@@ -28,7 +28,7 @@
     const message = document.createElement("p");
     message.textContent = `This browser has unsaved changes from ${new Date(localDraft.at).toLocaleString()}. `;
     const restoreButton = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Restore changes" });
-    const discardButton = Object.assign(document.createElement("button"), { type: "button", className: "button text", textContent: "Discard changes" });
+    const discardButton = Object.assign(document.createElement("button"), { type: "button", className: "button button-ghost", textContent: "Discard changes" });
     restoreButton.addEventListener("click", async () => (await saveDraft(localDraft.entries)) && location.reload());
     discardButton.addEventListener("click", () => (withStorage((storage) => storage.removeItem(storageKey)), banner.remove()));
     banner.append(message, restoreButton, discardButton);

@@ -1,9 +1,9 @@
-// <ol data-order> of forms with a `to` field: reorder rows by drag and drop, or with Alt and an arrow key.
+// <ol data-order> of forms with a `destination` field: reorder rows by drag and drop, or with Alt and an arrow key.
 // Each move submits the row's form, so the request is handled the same way as without JavaScript.
 {
   const list = document.querySelector("[data-order]");
   const getRows = () => [...list.children];
-  const findRow = (event) => event.target.closest?.("[data-order] > li"); // instructions can contain lists
+  const findRow = (event) => event.target.closest?.("[data-order] > li");
   const submitMove = (row, destination) => {
     const field = Object.assign(document.createElement("input"), { type: "hidden", name: "destination", value: destination });
     const form = row.querySelector("form");
@@ -13,6 +13,9 @@
   const clearDropMarkers = () => getRows().forEach((row) => row.removeAttribute("data-over"));
 
   if (list) {
+    const currentLink = list.querySelector("[aria-current]");
+    if (currentLink) list.scrollTop = currentLink.offsetTop - list.clientHeight / 3;
+
     let draggedRow;
     list.dataset.draggable = "";
     for (const row of getRows()) row.draggable = true;
@@ -40,7 +43,8 @@
       const direction = { ArrowUp: "up", ArrowDown: "down" }[event.key];
       if (!event.altKey || !direction || !row) return;
       event.preventDefault();
-      if (!row.querySelector(`[value="${direction}"]`).disabled) submitMove(row, direction);
+      const neighbour = direction === "up" ? row.previousElementSibling : row.nextElementSibling;
+      if (neighbour) submitMove(row, direction);
     });
   }
 }

@@ -42,7 +42,7 @@ def test_steps_reorder_and_unsaved_edits_survive_closed_tab(
     assert get_step_names() == STEP_NAMES
     # Edit the step, and close the tab once it has been autosaved.
     page.get_by_label("Step name").fill("Flags off")
-    expect(page.get_by_text("visible only to you")).to_be_visible()
+    expect(page.get_by_text("Unsaved changes", exact=True)).to_be_visible()
     page.close()
     reopened_page = sign_in(browser, base_url, rae)
     reopened_page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
@@ -61,7 +61,7 @@ def test_finding_link_selects_its_line(browser: Any, base_url: str, mavericks: A
     selection_js = "(area => area.value.slice(area.selectionStart, area.selectionEnd))(document.activeElement)"
     assert 'prefix: "*"' in page.evaluate(selection_js)
     # The gutter marks line 8 as an error.
-    expect(page.locator(".code-margin .stops").filter(has_text="8")).to_be_visible()
+    expect(page.locator(".code-margin .has-error").filter(has_text="8")).to_be_visible()
 
 
 def test_editor_pages_are_accessible_and_responsive(browser: Any, base_url: str, mavericks: Any, rae: Any) -> None:
@@ -80,6 +80,7 @@ def test_editor_buttons_work_without_javascript(browser: Any, base_url: str, mav
     page = sign_in(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     page.get_by_role("button", name="Move step 1 down").click()
+    page.get_by_label("Step actions").click()
     page.get_by_role("button", name="Remove step", exact=True).click()
     page.get_by_role("button", name="Restore step").click()
     assert get_step_names() == [STEP_NAMES[1], STEP_NAMES[0], *STEP_NAMES[2:]]

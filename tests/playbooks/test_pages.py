@@ -41,7 +41,7 @@ def test_list_shows_published_revision_and_draft(mavericks, ivo):
 
 
 def test_empty_list_shows_placeholder(rae):
-    assert "No playbooks yet." in browser_for(rae).get("/playbooks/").content.decode()
+    assert "No playbooks yet" in browser_for(rae).get("/playbooks/").content.decode()
 
 
 @pytest.mark.parametrize(

@@ -107,7 +107,7 @@ def preview_draft(request: Request, slug: str = "") -> HttpResponse:
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug) if slug else None
     autosave = unsaved.store(playbook, YAML_EDITOR_PAGE, request.POST, by=request.person)
     context = contexts.build_preview_context(playbook, DraftForm(request.POST).text, request.person)
-    return render(request, "playbooks/_preview.html", {**context, "autosave": autosave})
+    return render(request, "playbooks/_preview_update.html", {**context, "autosave": autosave})
 
 
 @require_POST

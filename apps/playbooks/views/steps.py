@@ -208,7 +208,7 @@ def _render_preview(request: Request, editor: StepEditor, autosave: AutosavedFor
     """Render the live preview for the current form input."""
     context = contexts.build_preview_context(editor.playbook, editor.apply_input(), request.person, editor.form)
     context |= {"autosave": autosave, "is_form_tab": True, "position": editor.position}
-    return render(request, "playbooks/_preview.html", context)
+    return render(request, "playbooks/_preview_update.html", context)
 
 
 def _render_step(
