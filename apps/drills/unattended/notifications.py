@@ -26,7 +26,7 @@ def notify_of_result(schedule: DrillSchedule, drill: Drill) -> None:
 def notify_of_end(schedule: DrillSchedule, reason: str) -> None:
     """Queue a message that no further drill will run."""
     subject = f"Unattended drills of “{schedule.playbook.name}” in {schedule.environment} have ended"
-    link = reverse("drills:plan", args=[schedule.playbook.slug])
+    link = reverse("drills:plan", args=[schedule.playbook.slug]) + "?mode=unattended"
     _notify(schedule, subject, reason, link=link, key=f"drill-schedule-ended:{schedule.pk}")
 
 

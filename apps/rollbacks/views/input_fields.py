@@ -15,7 +15,8 @@ INPUT_HELP_TEXTS = {InputKind.LIST: "Separate values with commas.", InputKind.TI
 
 def build_input_field(spec: Input) -> forms.Field:
     """Return the field for an input. It does not validate the value's type."""
-    options: dict[str, Any] = {"label": spec.title, "required": spec.required}
+    label = spec.title.removesuffix(" (optional)")  # the field template adds this itself
+    options: dict[str, Any] = {"label": label, "required": spec.required}
     if spec.choices:
         return forms.ChoiceField(choices=[("", ""), *((choice, choice) for choice in spec.choices)], **options)
     if spec.kind == InputKind.YES_NO:

@@ -46,7 +46,7 @@ def test_schedule_is_created_and_revoked_on_the_pages(scenario, browser_for):
     playbook_page = browser.get(reverse("playbooks:playbook", args=[playbook.slug]))
     assert reverse("drills:plan", args=[playbook.slug]) in playbook_page.text
     url = reverse("drills:create_schedule", args=[playbook.slug])
-    assert url in browser.get(reverse("drills:plan", args=[playbook.slug])).text
+    assert url in browser.get(reverse("drills:plan", args=[playbook.slug]), {"mode": "unattended"}).text
     form = {"environment": scenario.environment.pk, "starts_at": f"{timezone.now() + timedelta(days=2):%Y-%m-%dT%H:%M}"}
     assert browser.post(url, {**form, "starts_at": "2020-01-01T00:00"}).status_code == 422
     assert "Waiting for approval" in browser.post(url, form, follow=True).text
