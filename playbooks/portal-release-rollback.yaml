@@ -4,7 +4,7 @@ version: 1
 slug: portal-release-rollback
 name: Portal release rollback
 summary: >-
-  Rolls back a portal release without data loss: disables its feature flags, restores the previous deployment,
+  Rolls back a portal release: disables its feature flags, restores the previous deployment,
   clears cached share links, smoke-tests five core agency workflows, and notifies the team.
 owner: Reliability Partner
 document_version: 0.2.0

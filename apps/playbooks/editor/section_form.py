@@ -50,6 +50,24 @@ class LayoutNode:
             return self.spec.kind not in ALWAYS_SET_KINDS and has_value(self.control.value())
         return any(child.is_filled for child in (*self.children, *self.rows))
 
+    @property
+    def has_errors(self) -> bool:
+        """Return True if any field under this node is invalid."""
+        if self.control is not None:
+            return bool(self.control.errors)
+        return any(child.has_errors for child in (*self.children, *self.rows))
+
+    @property
+    def summary(self) -> str:
+        """The first text entered in a row, which labels the row while it is collapsed."""
+        for child in self.children:
+            if child.control is None:
+                continue
+            is_text = isinstance(child.control.field.widget, forms.TextInput | forms.Textarea)
+            if is_text and child.control.value():
+                return str(child.control.value())
+        return ""
+
 
 class DynamicForm(forms.Form):
     """A form built from field specs. The posted `add_row` names a list to extend, and `remove_row` a row."""

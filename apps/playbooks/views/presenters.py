@@ -48,6 +48,7 @@ class StepRow:
     timeout_seconds: float | None
     on_failure: str
     destructive: bool
+    is_conditional: bool
     finding_state: str = ""
     offers: Sequence[Replacement] = ()
 
@@ -113,6 +114,7 @@ def _build_step_row(
         timeout_seconds=timeout_seconds or None,
         on_failure=ON_FAILURE_LABELS[step.on_failure],
         destructive=is_destructive(step, catalogue),
+        is_conditional=bool(step.only_if),
     )
 
 
