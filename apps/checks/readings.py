@@ -20,6 +20,7 @@ from apps.incidents.health import ERROR_RATE, Measurement, format_percent
 from apps.incidents.models import Incident
 
 MAX_CHART_POINTS = 240
+SPARKLINE_SPAN = timedelta(minutes=30)
 DEFAULT_PROBE_INTERVAL = timedelta(seconds=10)
 LATEST_ROUND_WINDOW = timedelta(seconds=9)  # covers only the latest round
 MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
@@ -104,6 +105,22 @@ def _load_buckets(
             parameters,
         )
         return [ErrorSample(*row) for row in cursor.fetchall()]
+
+
+def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list[Point]]:
+    """Return each environment's error rate per minute for a sparkline, oldest first. One query."""
+    samples_by_environment = defaultdict(list)
+    with connection.cursor() as cursor:
+        cursor.execute(
+            """SELECT environment_id, sum(requests), sum(failures), max(at) FROM checks_proberound
+               WHERE environment_id = ANY(%s) AND at >= %s AND requests > 0
+               GROUP BY environment_id, date_trunc('minute', at) ORDER BY max(at)""",
+            [list(environment_ids), timezone.now() - SPARKLINE_SPAN],
+        )
+        for pk, request_count, failure_count, measured_at in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
+    max_gap = timedelta(minutes=MAX_CHART_GAP_BUCKETS)
+    return {pk: list(_iter_points(samples, max_gap)) for pk, samples in samples_by_environment.items()}
 
 
 class RecentErrors(NamedTuple):

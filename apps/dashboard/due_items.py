@@ -10,7 +10,6 @@ from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.checklists.commitments import list_open_items
-from apps.communications.updates.posting import list_due_updates
 from apps.drills import reminders as drill_reminders
 from apps.incidents.next_step import DueItem
 from apps.playbooks import library, upkeep
@@ -21,7 +20,6 @@ def list_due_items(organisation_id: UUID, visibility: Visibility = FULL_VISIBILI
     due_items = [
         *list_open_items(organisation_id),
         *_list_due_playbook_reviews(organisation_id),
-        *list_due_updates(organisation_id),
         *drill_reminders.list_follow_ups(organisation_id),
     ]
     visible_items = [due_item for due_item in due_items if visibility.includes(due_item.scope)]

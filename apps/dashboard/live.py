@@ -12,7 +12,8 @@ from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
 from apps.incidents import streams
 from apps.timeline.models import Event
 
-OVERVIEW_SUBJECT_KINDS = PRODUCTION_SUBJECT_KINDS | {"question", "incident", "rollback"}
+ENVIRONMENT_SUBJECT_KINDS = PRODUCTION_SUBJECT_KINDS | {"release", "rollback"}
+OVERVIEW_SUBJECT_KINDS = ENVIRONMENT_SUBJECT_KINDS | {"question", "incident"}
 
 
 def affects_overview(event: Event, key: str) -> bool:
@@ -20,18 +21,19 @@ def affects_overview(event: Event, key: str) -> bool:
     return event.incident_id is not None or event.subject_kind in OVERVIEW_SUBJECT_KINDS
 
 
-def render_overview(key: str, audience: str, *, include_production: bool = True) -> str:
+def render_overview(key: str, audience: str, *, include_environments: bool = True) -> str:
     """Render the overview fragments for the organisation whose id is `key`."""
-    context = overview.build_context(UUID(key), visibility=streams.get_audience_visibility(audience))
-    return render_to_string(
-        "incidents/_home_partials.html", {**context, "is_streamed": True, "include_production": include_production}
-    )
+    context = {
+        "overview": overview.Overview(UUID(str(key)), streams.get_audience_visibility(audience)),
+        "include_environments": include_environments,
+    }
+    return render_to_string("dashboard/_partials.html", context)
 
 
 def render_overview_changes(key: str, audience: str, events: Sequence[Event]) -> str:
-    """Render the overview fragments that these events can affect. Most events do not affect production."""
-    affects_production = any(event.subject_kind in PRODUCTION_SUBJECT_KINDS for event in events)
-    return render_overview(key, audience, include_production=affects_production)
+    """Render the overview fragments that these events can affect."""
+    affects_environments = any(event.subject_kind in ENVIRONMENT_SUBJECT_KINDS for event in events)
+    return render_overview(key, audience, include_environments=affects_environments)
 
 
 def affects_incident(event: Event, key: str) -> bool:

@@ -1,187 +1,174 @@
-"""Context for the overview page ("Now"): incidents, production health and follow-ups. Shared by page and stream."""
+"""The overview's open incidents and environments. Viewers with the same visibility share them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar, cast
+from functools import cached_property
+from typing import Any
 from uuid import UUID
+from zlib import crc32
 
-from django.db.models import Count, Max, Q
-from django.utils import timezone
-from django.utils.functional import SimpleLazyObject
+from django.contrib.postgres.expressions import ArraySubquery
+from django.contrib.postgres.fields import ArrayField
+from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField, Max, OuterRef, Q, UUIDField, When
 
-from apps.accounts.models import Person
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.dashboard.due_items import list_due_items
-from apps.dashboard.situation import Situation, build_situation
-from apps.deployments.models import Environment
-from apps.deployments.overview import ProductionSummary, get_production_environments, summarize_environments
-from apps.deployments.releases.still_running import StillRunningWarning, list_warnings
-from apps.getting_started.stages import get_rollback_blocker
+from apps.checks.readings import Point, get_recent_error_rates
+from apps.communications.models import Update
+from apps.communications.page_models import Page
+from apps.core.precompiled import Precompiled
+from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.releases.verdicts import build_has_verdict_filter
+from apps.deployments.verification import VerificationState
 from apps.incidents.health import Health, get_health_by_environment
-from apps.incidents.models import Incident
-from apps.incidents.next_step import DueItem
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.readiness.results import ReadinessState
+from apps.rollbacks.models import Rollback
+from apps.timeline.models import Visibility as Audience
 
-T = TypeVar("T")
+MAX_LISTED_INCIDENTS = 10
+MAX_LISTED_ENVIRONMENTS = 20
+INCIDENT_FIELDS = ("number", "title", "severity", "state", "started_at", "next_update_at", "service", "environment")
+ENVIRONMENT_FIELDS = ("name", "kind", "probe", "error_limit_percent", "live_since", "service__name")
 
-MAX_INCIDENT_CARDS = 3  # further active incidents are only listed
-MAX_ACTIVE_INCIDENTS = 20
-MAX_LISTED_ENVIRONMENTS = 20  # beyond this, those that need attention are listed first
-WORST_FIRST = ("broken", "unmeasured", "in_order")
-MAX_RECENT_INCIDENTS = 5
-NEEDS_ATTENTION = Q(readiness__state__in=[ReadinessState.NOT_READY, ReadinessState.AT_RISK])
+# An environment's rank in the list, most urgent first.
+UNHEALTHY, IN_INCIDENT, BAD_RELEASE, NOT_READY, AT_RISK, NORMAL = range(6)
 
 
 @dataclass(frozen=True)
+class IncidentRow:
+    """An open incident, with the error rate of its primary environment."""
+
+    incident: Incident
+    environment: Environment
+    other_environment_count: int
+    error_percent: float | None
+    points: Sequence[Point]
+
+
+@dataclass
 class Overview:
-    """The contents of the overview page that do not depend on the individual viewer."""
+    """Loads each part on first use, because most live updates render only some of them."""
 
-    situations: list[Situation]
-    other_incidents: list[Incident]
-    environments: list[Environment]  # all production environments
-    production: list[ProductionSummary]  # the listed ones
-    still_running: list[StillRunningWarning]
-    due_items: list[DueItem]
-    recent_incidents: list[Incident]
-    health: Mapping[UUID, Health]  # by environment id
-    rollback_blocker: str  # why no target can be used; "" if one can, or none is known
-    approvals_digest: str  # changes with the open approval requests, to refresh each viewer's list
+    organisation_id: UUID
+    visibility: Visibility
+
+    @cached_property
+    def incidents(self) -> list[Any]:
+        """All open incidents with their annotations, most severe first."""
+        open_incidents = Incident.objects.filter(organisation_id=self.organisation_id).active()
+        incidents = filter_by_visibility(open_incidents, self.visibility).annotate(
+            commander_name=F("commander__name"),
+            affected_ids=Precompiled(Incident, _select_affected_ids, ArrayField(UUIDField())),
+            is_announced=Precompiled(Incident, _has_external_update, BooleanField()),
+            is_paging=Precompiled(Incident, _has_triggered_page, BooleanField()),
+        )
+        return list(incidents.only(*INCIDENT_FIELDS).order_by("severity", "-number"))
+
+    @cached_property
+    def environments(self) -> dict[UUID, Environment]:
+        """All active environments by ID, with only the fields needed to name and rank them."""
+        active = Environment.objects.filter(organisation_id=self.organisation_id, archived_at=None)
+        visible = filter_by_visibility(active, self.visibility).select_related("service").only(*ENVIRONMENT_FIELDS)
+        ranked = visible.annotate(stored_rank=Precompiled(Environment, _build_stored_rank, IntegerField()))
+        return {environment.pk: environment for environment in ranked}
+
+    @cached_property
+    def health(self) -> Mapping[UUID, Health]:
+        return get_health_by_environment(list(self.environments.values()))
+
+    @cached_property
+    def rollbacks(self) -> list[Rollback]:
+        return list_unfinished_rollbacks(self.organisation_id, self.visibility)
+
+    @cached_property
+    def incident_rows(self) -> list[IncidentRow]:
+        """The most severe open incidents."""
+        incidents = self.incidents[:MAX_LISTED_INCIDENTS]
+        points_by_environment = get_recent_error_rates([incident.environment_id for incident in incidents])
+        rows = []
+        for incident in incidents:
+            environment = self.environments.get(incident.environment_id) or incident.environment
+            visible_ids = self.environments.keys() & incident.affected_ids
+            health = self.health.get(environment.pk, Health())
+            row = IncidentRow(
+                incident=incident,
+                environment=environment,
+                other_environment_count=len(visible_ids - {environment.pk}),
+                error_percent=health.synthetic_error_percent,
+                points=points_by_environment.get(environment.pk, []),
+            )
+            rows.append(row)
+        return rows
+
+    @cached_property
+    def environment_rows(self) -> list[EnvironmentRow]:
+        """The most urgent environments."""
+        # Sorting is stable, so the least significant criterion is applied first.
+        environments = sorted(self.environments.values(), key=lambda environment: str(environment).casefold())
+        environments.sort(key=lambda environment: not environment.is_production)
+        environments.sort(key=self._get_rank)
+        listed_ids = [environment.pk for environment in environments[:MAX_LISTED_ENVIRONMENTS]]
+        return build_rows(listed_ids, self.health, self.rollbacks, self.visibility)
+
+    @cached_property
+    def affected_ids(self) -> set[UUID]:
+        """The IDs of the environments that have an open incident."""
+        return {pk for incident in self.incidents for pk in (incident.environment_id, *incident.affected_ids)}
 
     @property
-    def services(self) -> list[tuple[ProductionSummary, Health]]:
-        """Each listed production environment with its health."""
-        return [(row, self.health[row.environment.pk]) for row in self.production]
+    def inbox_digest(self) -> str:
+        """A checksum of the urgent inputs of "Needs you". Each viewer reloads their own list when it changes."""
+        requests = ApprovalRequest.objects.filter(organisation_id=self.organisation_id, state=ApprovalState.OPEN)
+        approvals = filter_by_visibility(requests, self.visibility).aggregate(
+            count=Count("pk", distinct=True),
+            votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
+            newest=Max("requested_at"),
+        )
+        inputs: list[object] = [approvals]
+        for rollback in self.rollbacks:
+            inputs += [rollback.number, rollback.state]
+        for incident in self.incidents:
+            inputs += [incident.number, incident.next_update_at, incident.is_announced, incident.is_paging]
+        return f"{crc32(repr(inputs).encode()):x}"
 
-    @property
-    def charted_environment_ids(self) -> set[UUID]:
-        """The environments whose error rate is already shown on an incident's card."""
-        return {situation.incident.environment_id for situation in self.situations}
-
-    @property
-    def unhealthy(self) -> list[tuple[Environment, Health]]:
-        """The environments that currently breach a threshold, with or without an incident."""
-        return [
-            (environment, self.health[environment.pk])
-            for environment in self.environments
-            if self.health[environment.pk].state == "broken"
-        ]
-
-    def count(self, state: str) -> int:
-        """Return the number of environments in this health state."""
-        return sum(health.state == state for health in self.health.values())
-
-    @property
-    def healthy_count(self) -> int:
-        return self.count("in_order")
-
-    @property
-    def unmeasured_count(self) -> int:
-        return self.count("unmeasured")
+    def _get_rank(self, environment: Any) -> int:
+        if self.health[environment.pk].breaches:
+            return UNHEALTHY
+        if environment.pk in self.affected_ids:
+            return IN_INCIDENT
+        return int(environment.stored_rank) if environment.is_production else NORMAL
 
 
-def build_overview(
-    organisation_id: UUID, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
-) -> Overview:
-    """Return the dashboard data that `visibility` allows. Incident cards suggest next steps for `person`, if given.
-
-    Environment data is loaded lazily, because most live updates of the page do not render it.
-    """
-    incidents = filter_by_visibility(
-        Incident.objects.filter(organisation_id=organisation_id).with_related(), visibility
-    )
-    active = list(incidents.active().order_by("severity", "-declared_at")[:MAX_ACTIVE_INCIDENTS])
-    resolved = incidents.filter(state="resolved", merged_into=None).order_by("-resolved_at")
-
-    environments = _lazy(lambda: _list_environments(organisation_id, visibility))
-    health = _lazy(lambda: get_health_by_environment(list(environments)))
-
-    def load_production() -> list[ProductionSummary]:
-        listed_ids = select_listed_environments(list(environments), health)
-        return _load_production_rows(organisation_id, listed_ids)
-
-    def load_warnings() -> list[StillRunningWarning]:
-        return list_warnings(get_production_environments(organisation_id, visibility), visibility)
-
-    production = _lazy(load_production)
-    return Overview(
-        situations=[build_situation(incident, person) for incident in active[:MAX_INCIDENT_CARDS]],
-        other_incidents=active[MAX_INCIDENT_CARDS:],
-        environments=environments,
-        production=production,
-        still_running=_lazy(load_warnings),
-        health=health,
-        rollback_blocker=_lazy(lambda: _get_rollback_blocker(organisation_id, production)),
-        due_items=list_due_items(organisation_id, visibility),
-        approvals_digest=_get_approvals_digest(organisation_id, visibility),
-        recent_incidents=[] if active else list(resolved[:MAX_RECENT_INCIDENTS]),
+def _build_stored_rank() -> Case:
+    """Rank an environment by its live release and its stored readiness."""
+    has_failed = Q(verification_state=VerificationState.FAILED)
+    bad_live_release = Deployment.objects.filter(has_failed | build_has_verdict_filter(), pk=OuterRef("live"))
+    return Case(
+        When(Exists(bad_live_release), then=BAD_RELEASE),
+        When(~Q(stuck_reason=""), then=BAD_RELEASE),
+        When(host_report__has_key="live_problem", then=BAD_RELEASE),
+        When(readiness__state=ReadinessState.NOT_READY, then=NOT_READY),
+        When(readiness__state=ReadinessState.AT_RISK, then=AT_RISK),
+        default=NORMAL,
     )
 
 
-def _lazy(load: Callable[[], T]) -> T:
-    return cast(T, SimpleLazyObject(load))
+def _select_affected_ids() -> ArraySubquery:
+    return ArraySubquery(AffectedEnvironment.objects.filter(incident=OuterRef("pk")).values("environment"))
 
 
-def _list_environments(organisation_id: UUID, visibility: Visibility) -> list[Environment]:
-    environments = get_production_environments(organisation_id, visibility)
-    return list(environments.annotate(needs_attention=NEEDS_ATTENTION))
+def _has_external_update() -> Q:
+    """Match incidents with an update for stakeholders or the public, including one on a merged duplicate."""
+    updates = Update.objects.exclude(audience=Audience.INTERNAL)
+    own_updates = updates.filter(incident=OuterRef("pk"))
+    merged_updates = updates.filter(incident__merged_into=OuterRef("pk"))
+    return Q(Exists(own_updates)) | Q(Exists(merged_updates))
 
 
-def _get_rollback_blocker(organisation_id: UUID, production: Sequence[ProductionSummary]) -> str:
-    """Return why none of the existing rollback targets can be used, or an empty string."""
-    with_target = [row.environment for row in production if row.rollback_target]
-    return get_rollback_blocker(organisation_id, with_target) if with_target else ""
-
-
-def select_listed_environments(environments: Sequence[Environment], health: Mapping[UUID, Health]) -> list[UUID]:
-    """Return the ids of the environments to list.
-
-    If there are too many, those that are unhealthy or have a readiness problem take priority. Ties go to the worse
-    health state, then to the more recent release.
-    """
-    if len(environments) <= MAX_LISTED_ENVIRONMENTS:
-        return [environment.pk for environment in environments]
-    # Sorting is stable, so the least significant criterion is applied first.
-    newest_first = sorted(
-        environments,
-        key=lambda environment: environment.live_since.timestamp() if environment.live_since else 0,
-        reverse=True,
-    )
-    worst_first = sorted(newest_first, key=lambda environment: WORST_FIRST.index(health[environment.pk].state))
-    urgent_first = sorted(
-        worst_first, key=lambda environment: _is_urgent(environment, health[environment.pk]), reverse=True
-    )
-    return [environment.pk for environment in urgent_first[:MAX_LISTED_ENVIRONMENTS]]
-
-
-def _is_urgent(environment: Environment, health: Health) -> bool:
-    return health.state == "broken" or bool(getattr(environment, "needs_attention", False))
-
-
-def _load_production_rows(organisation_id: UUID, environment_ids: Sequence[UUID]) -> list[ProductionSummary]:
-    rows = summarize_environments(get_production_environments(organisation_id).filter(pk__in=environment_ids))
-    return sorted(rows, key=lambda row: environment_ids.index(row.environment.pk))
-
-
-def _get_approvals_digest(organisation_id: UUID, visibility: Visibility) -> str:
-    """Return a string that changes when an approval request is created, voted on or decided. One query."""
-    open_requests = filter_by_visibility(
-        ApprovalRequest.objects.filter(organisation_id=organisation_id, state=ApprovalState.OPEN), visibility
-    )
-    totals = open_requests.aggregate(
-        count=Count("pk", distinct=True),
-        votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
-        newest=Max("requested_at"),
-    )
-    newest_timestamp = totals["newest"].timestamp() if totals["newest"] else 0
-    return f"{totals['count']}-{totals['votes']}-{newest_timestamp:.0f}"
-
-
-def build_context(
-    organisation_id: UUID, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
-) -> dict[str, object]:
-    """Return the template context for the page's fragments."""
-    return {"overview": build_overview(UUID(str(organisation_id)), person, visibility), "now": timezone.now()}
+def _has_triggered_page() -> Exists:
+    return Exists(Page.objects.triggered().filter(incident=OuterRef("pk")))

@@ -17,6 +17,7 @@ from apps.core.forms import add_form_error
 from apps.core.local_times import show_dst_notes
 from apps.dashboard import incident_page, overview
 from apps.dashboard.situation import build_situation
+from apps.deployments.permissions import may_propose_somewhere
 from apps.getting_started.stages import get_setup_hint
 from apps.incidents import lifecycle, scope, streams
 from apps.incidents.models import Incident
@@ -61,9 +62,13 @@ def home(request: Request) -> HttpResponse:
         incidents = Incident.objects.visible_to(request.person).unmerged().select_related("service")
         return render(request, "incidents/stakeholder_home.html", {"incidents": incidents[:20]})
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
-    context = overview.build_context(request.organisation.pk, request.person, get_internal_visibility(request.person))
-    context |= {"cursor": cursor, "setup_hint": get_setup_hint(request.person)}
-    return render(request, "incidents/home.html", {**context, "may_declare": may_declare(request.person)})
+    context = {
+        "overview": overview.Overview(request.organisation.pk, get_internal_visibility(request.person)),
+        "cursor": cursor,
+        "setup_hint": get_setup_hint(request.person),
+        "may_propose": may_propose_somewhere(request.person),
+    }
+    return render(request, "dashboard/overview.html", context)
 
 
 @require_GET
@@ -81,7 +86,8 @@ def home_poll(request: Request) -> HttpResponse:
 @require_GET
 def pending_actions(request: Request) -> HttpResponse:
     """Render only the fragment with the items that await the viewer."""
-    return render(request, "incidents/_waiting.html")
+    context = {"overview": overview.Overview(request.organisation.pk, get_internal_visibility(request.person))}
+    return render(request, "dashboard/_inbox.html", context)
 
 
 @require_http_methods(["GET", "POST"])

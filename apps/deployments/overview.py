@@ -4,27 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from functools import cached_property
 from typing import Any
 from uuid import UUID
 
-from django.db.models import OuterRef, QuerySet, Subquery, UUIDField
-from django.db.models.functions import Coalesce
+from django.db.models import JSONField, OuterRef, QuerySet, Subquery, UUIDField
+from django.db.models.functions import Coalesce, JSONObject
 
 from apps.accounts.models import Organisation
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.core.precompiled import Precompiled
 from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Deployment, Environment, Pin, Service, prefetch_open_pins
+from apps.deployments.models import Deployment, Environment, Pin, Service
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.targets.availability import IS_UNAVAILABLE, Availability, get_stored_availability
 from apps.deployments.targets.eligibility import (
+    VERDICT_STATUSES,
     Eligibility,
+    TargetStatus,
     annotate_eligibility,
     filter_default_targets,
     get_eligibility,
 )
 from apps.deployments.targets.staleness import annotate_releases_behind, describe_staleness
+
+FAULTY_STATUSES = (*VERDICT_STATUSES, TargetStatus.INCIDENT_CAUSE, TargetStatus.VERIFICATION_FAILED)
+LARGE_DEPLOYMENT_FIELDS = ("flags", "migrations", "env_changes", "variables", "losses")
 
 
 @dataclass(frozen=True)
@@ -33,15 +38,22 @@ class ProductionSummary:
 
     environment: Environment
     live: Deployment | None
-    since: datetime | None
-    pin: Pin | None
+    is_pinned: bool
+    is_held: bool  # the hosting provider enforces the pin
     rollback_target: Deployment | None
-    host_name: str
     live_status: LiveStatus
 
     @property
     def service(self) -> Service:
         return self.environment.service
+
+    @cached_property
+    def live_fault(self) -> TargetStatus | None:
+        """The evidence that the live release is bad, or None."""
+        if self.live is None:
+            return None
+        status = get_eligibility(self.live).status
+        return status if status in FAULTY_STATUSES else None
 
     @property
     def eligibility(self) -> Eligibility | None:
@@ -77,25 +89,29 @@ def get_production_environments(
 
 
 def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
-    """Return a summary for each environment, in order. Always four queries."""
+    """Return a summary for each environment, in order. At most two queries."""
     queryset = (
         environments.defer(None)  # load any fields that the caller deferred
-        .select_related("service", "live", "desired")
-        .annotate(rollback_target_id=Precompiled(Environment, _build_rollback_target_subquery, UUIDField()))
-        .prefetch_related(
-            "connections__connection",
-            prefetch_open_pins(),
+        .select_related("service")
+        .annotate(
+            rollback_target_id=Precompiled(Environment, _build_rollback_target_subquery, UUIDField()),
+            open_pin=Precompiled(Environment, _build_pin_subquery, JSONField()),
         )
     )
     loaded = list(queryset)
 
-    # If a rollout is stuck, the old release that is still live may be the one to roll back to.
-    target_ids = {environment.rollback_target_id for environment in loaded}
-    target_ids |= {environment.live_id for environment in loaded if environment.stuck_upgrade}
-    target_ids.discard(None)
-    deployments = annotate_releases_behind(annotate_eligibility(Deployment.objects.all()))
-    targets_by_id = deployments.in_bulk(target_ids)
-    return [_build_summary(environment, targets_by_id) for environment in loaded]
+    deployment_ids = set()
+    for environment in loaded:
+        deployment_ids |= {environment.rollback_target_id, environment.live_id, environment.desired_id}
+    deployment_ids.discard(None)
+    deployments = annotate_releases_behind(annotate_eligibility(Deployment.objects.defer(*LARGE_DEPLOYMENT_FIELDS)))
+    deployments_by_id = deployments.in_bulk(deployment_ids)
+    return [_build_summary(environment, deployments_by_id) for environment in loaded]
+
+
+def _build_pin_subquery() -> Subquery:
+    open_pins = Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None)
+    return Subquery(open_pins.values_list(JSONObject(holds="holds")))
 
 
 def _build_rollback_target_subquery() -> Coalesce:
@@ -109,19 +125,20 @@ def _build_rollback_target_subquery() -> Coalesce:
     return Coalesce(Subquery(available[:1]), Subquery(unavailable[:1]))
 
 
-def _build_summary(environment: Any, targets_by_id: Mapping[UUID, Deployment]) -> ProductionSummary:
-    """Summarise an environment that `summarize_environments` has loaded with its annotations and prefetches."""
-    hosting_connections = [link.connection for link in environment.connections.all() if link.role == "hosting"]
-    rollback_target = targets_by_id.get(environment.rollback_target_id)
+def _build_summary(environment: Any, deployments_by_id: Mapping[UUID, Deployment]) -> ProductionSummary:
+    """Summarise an environment that `summarize_environments` has loaded with its annotations."""
+    environment.live = deployments_by_id.get(environment.live_id)
+    environment.desired = deployments_by_id.get(environment.desired_id)
+    rollback_target = deployments_by_id.get(environment.rollback_target_id)
     # If a rollout is stuck, the old release is still live. Rolling back then means returning to that release.
-    if environment.stuck_upgrade and get_eligibility(targets_by_id[environment.live_id]).is_eligible:
-        rollback_target = targets_by_id[environment.live_id]
+    if environment.stuck_upgrade and get_eligibility(environment.live).is_eligible:
+        rollback_target = environment.live
+    pin = environment.open_pin
     return ProductionSummary(
         environment=environment,
         live=environment.live,
-        since=environment.live_since,
-        pin=environment.open_pins[0] if environment.open_pins else None,
+        is_pinned=pin is not None,
+        is_held=bool(pin and pin["holds"]),
         rollback_target=rollback_target,
-        host_name=hosting_connections[0].name if hosting_connections else "",
         live_status=get_live_status(environment),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from apps.accounts.actors import Actor, Principal
-from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, FREEZE, PROPOSE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import PermissionTarget, may, may_in_any_scope
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility, get_visibility
@@ -21,6 +21,11 @@ def may_manage_services(person: Actor) -> PermissionResult:
 def may_register(person: Actor, target: PermissionTarget | None = None) -> PermissionResult:
     """Check the permission to register deployments, held by deploy pipelines and release owners."""
     return may(person, REGISTER_DEPLOYMENTS, target)
+
+
+def may_propose_somewhere(person: Actor) -> PermissionResult:
+    """Check whether to show Roll back buttons. The proposal checks the chosen environment."""
+    return may_in_any_scope(person, PROPOSE)
 
 
 def may_see_releases(person: Actor, target: PermissionTarget | None = None) -> PermissionResult:

@@ -10,6 +10,7 @@ app_name = "deployments"
 urlpatterns = [
     path("services/", services.list_services, name="services"),
     path("services/new/", services.create_service, name="create_service"),
+    path("release-verification/", services.verification_settings, name="verification_settings"),
     path("archived-services/", archiving.list_archived, name="archived"),
     path("deployments/import/", import_page, {"kind": DEPLOYMENT_IMPORT}, name="import_deployments"),
     path("services/<slug:slug>/", services.service_detail, name="service"),

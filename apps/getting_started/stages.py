@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
@@ -126,7 +125,6 @@ class OnboardingProgress:
         return "ready" if self.has_playbook else "playbook"
 
 
-NO_APPROVER_LABEL, NO_PLAYBOOK_LABEL = "No approver available", "No matching playbook"  # replace a target's “Available”
 NEXT_TARGET_TEXT = "The live release becomes one after the next deployment, if it stays healthy."
 STAGE_MESSAGES = {
     "production": ("No production environment is connected.", "Connect hosting provider"),
@@ -163,19 +161,6 @@ def get_setup_hint(person: Person) -> SetupHint | None:
     if not resolves_itself:
         text += " Contact an administrator."
     return SetupHint(problem, text)
-
-
-def get_rollback_blocker(organisation_id: UUID, environments: Sequence[Environment]) -> str:
-    """Return why no rollback is possible (no approver or no playbook), or "" if neither is missing."""
-    organisations = Organisation.objects.annotate(has_prerequisites=HAS_PREREQUISITES, approvable=IS_APPROVABLE)
-    status = organisations.values("has_prerequisites", "approvable").get(pk=organisation_id)
-    if not status["approvable"]:
-        return NO_APPROVER_LABEL
-    # Save a query per environment if the organisation already has hosting, a good release and some playbook.
-    if status["has_prerequisites"]:
-        return ""
-    has_playbook = any(list_applicable(environment) for environment in environments)
-    return "" if has_playbook else NO_PLAYBOOK_LABEL
 
 
 def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:

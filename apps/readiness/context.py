@@ -101,7 +101,7 @@ class CheckContext:
     @property
     def service_url(self) -> str:
         """The path of the service's page, which lists the environment's releases."""
-        return reverse("deployments:service", args=[self.environment.service.slug])
+        return reverse("deployments:service", args=[self.environment.service.slug], fragment="deployments")
 
     @property
     def settings_url(self) -> str:

@@ -145,10 +145,10 @@ MARKS: dict[str, dict[str, Mark]] = {
         "never_deployed": Mark("none", "neutral", "Never deployed"),
     },
     "verification": {
-        "pending": Mark("progress", "progress", "Verification pending"),
+        "pending": Mark("progress", "progress", "Verifying"),
         "verified": Mark("done", "success", "Verified"),
-        "failed": Mark("failed", "danger", "Verification failed"),
-        "inconclusive": Mark("unknown", "unknown", "Verification inconclusive"),
+        "failed": FAILED,
+        "inconclusive": Mark("none", "neutral", "Not enough data"),
     },
     "readiness": {
         "ready": Mark("done", "success", "Ready"),
@@ -158,8 +158,15 @@ MARKS: dict[str, dict[str, Mark]] = {
     },
     "health": {
         "in_order": Mark("dot", "success", "Healthy"),
-        "broken": Mark("failed", "danger", "Above threshold"),
-        "unmeasured": Mark("unknown", "unknown", "No data"),
+        "broken": Mark("failed", "danger", "Unhealthy"),
+        "bad_release": Mark("warning", "warning", "Bad release"),
+        "unmeasured": Mark("unknown", "unknown", "Unknown"),
+    },
+    "task": {
+        "urgent": Mark("failed", "danger", "Urgent"),
+        "open": Mark("warning", "warning", "Open"),
+        "overdue": Mark("warning", "warning", "Overdue"),
+        "upcoming": Mark("waiting", "neutral", "Upcoming"),
     },
     "check": {
         "passed": Mark("done", "success", "Passed"),

@@ -10,7 +10,6 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from apps.accounts.actors import Actor, Principal
-from apps.accounts.scopes import get_scope
 from apps.approvals.models import ApprovalRequest
 from apps.communications import events
 from apps.communications.models import Update
@@ -19,7 +18,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.incidents.commitments import FollowUp
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.next_step import DueItem, Reminder
+from apps.incidents.next_step import Reminder
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import get_events_about, record_event
 from apps.timeline.models import Visibility
@@ -158,22 +157,6 @@ def _build_commitment(incident: Incident, update: Update, next_update: Update | 
     evidence = "Incident resolved" if incident.resolved_at else ""
     url = f"{incident.get_absolute_url()}#update"
     return FollowUp(title, owner, due_at, completed_at=incident.resolved_at, evidence=evidence, url=url)
-
-
-def list_due_updates(organisation_id: UUID) -> list[DueItem]:
-    """Return the scheduled next updates of active incidents, earliest first."""
-    incidents = Incident.objects.active().filter(organisation_id=organisation_id, next_update_at__isnull=False)
-    return [
-        DueItem(
-            f"Next update: {incident.title}",
-            incident.next_update_at,
-            incident.reference,
-            f"{incident.get_absolute_url()}#update",
-            get_scope(incident),
-        )
-        for incident in incidents.order_by("next_update_at")
-        if incident.next_update_at
-    ]
 
 
 def get_stakeholder_reminder(incident: Incident) -> Reminder | None:

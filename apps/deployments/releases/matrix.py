@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import cached_property
 from typing import NamedTuple
 from uuid import UUID
 
@@ -63,6 +62,16 @@ class MatrixColumn:
 
     release: Release
     verdicts: Sequence[VerdictKind]
+    cells: Sequence[MatrixCell]  # one for each row
+
+    @property
+    def summary(self) -> str:
+        """The first change description among its deployments."""
+        return next((cell.deployment.summary for cell in self.cells if cell.deployment and cell.deployment.summary), "")
+
+    @property
+    def is_live(self) -> bool:
+        return any(cell.state == CellState.LIVE for cell in self.cells)
 
 
 @dataclass(frozen=True)
@@ -75,10 +84,9 @@ class ReleaseMatrix:
     warnings: Sequence[StillRunningWarning]
     has_more: bool
 
-    @cached_property
-    def faulty_releases(self) -> set[Release]:
-        """The releases that were rolled back or marked as known bad."""
-        return {column.release for column in self.columns if column.verdicts}
+    @property
+    def environments(self) -> list[Environment]:
+        return [row.environment for row in self.rows]
 
 
 def build_matrix(
@@ -107,9 +115,9 @@ def build_matrix(
         rows.append(MatrixRow(environment, live_status, origin, cells))
 
     columns = []
-    for release in releases:
+    for index, release in enumerate(releases):
         verdict_kinds = _list_verdict_kinds(verdicts.get(release.pk, []), environments)
-        columns.append(MatrixColumn(release, verdict_kinds))
+        columns.append(MatrixColumn(release, verdict_kinds, [row.cells[index] for row in rows]))
     warnings = still_running.group_warnings(environments, visibility)
     return ReleaseMatrix(service, columns, rows, warnings, has_more)
 
@@ -177,7 +185,7 @@ def _load_deployments(
         Deployment.objects.filter(environment__in=environments, release__in=releases)
         .order_by("environment", "release", "-deployed_at")
         .distinct("environment", "release")
-        .defer("summary", "flags", "migrations", "env_changes", "variables", "losses")
+        .defer("flags", "migrations", "env_changes", "variables", "losses")
     )
     deployments = {(deployment.environment_id, deployment.release_id): deployment for deployment in latest}
     for environment in environments:

@@ -7,6 +7,7 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
+from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts import rest_api
@@ -33,7 +34,7 @@ def reserve_environment(request: Request, slug: str, name: str) -> HttpResponse:
     reservations.reserve(environment, by=request.person, **form.cleaned_data)
     messages.success(request, f"Reserved {environment}. Release the reservation when you are done.")
     show_dst_notes(request, form)
-    return redirect("deployments:service", slug)
+    return redirect(reverse("deployments:service", args=[slug], fragment=name))
 
 
 @require_POST
@@ -42,7 +43,8 @@ def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
     reservation = rest_api.get_or_404(Reservation.objects.select_related("environment__service"), request, pk=taken_id)
     reservations.release(reservation, by=request.person)
     messages.success(request, f"Released the reservation on {reservation.environment}.")
-    return redirect("deployments:service", reservation.environment.service.slug)
+    environment = reservation.environment
+    return redirect(reverse("deployments:service", args=[environment.service.slug], fragment=environment.name))
 
 
 @require_POST
@@ -52,7 +54,7 @@ def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
     reason = ReasonForm(request.POST).get_reason()
     reservation = reservations.request_from_holder(environment, by=request.person, reason=reason)
     messages.success(request, f"Request sent to {reservation.person.name} by chat and email.")
-    return redirect("deployments:service", slug)
+    return redirect(reverse("deployments:service", args=[slug], fragment=name))
 
 
 @require_http_methods(["GET", "POST"])

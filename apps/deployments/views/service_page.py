@@ -37,11 +37,6 @@ class HistoryRow:
     status_reason: str  # as the viewer may see it
 
     @property
-    def passed_count(self) -> int:
-        """The number of passed fitness tests, excluding the one that needs an issue."""
-        return sum(test.result is True for test in self.tests)
-
-    @property
     def tests(self) -> list[FitnessResult]:
         """The fitness tests that apply without an issue."""
         return [test for test in self.target.tests if test.name != "before_the_issue"]
@@ -65,6 +60,11 @@ class EnvironmentPanel:
     production_links: Sequence[tuple[Connection, AccountUse]] = ()  # non-production connections that act on production
     shared_holds: Sequence[SharedAccountBlock] = ()  # frozen elsewhere but acted on from here
     shows_releases: bool = True
+
+    @property
+    def is_monitored(self) -> bool:
+        """Whether the page shows its current release and readiness."""
+        return self.shows_releases and not self.environment.archived_at
 
     @property
     def rollback_target(self) -> Target | None:

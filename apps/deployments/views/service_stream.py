@@ -10,7 +10,7 @@ from django.views.decorators.http import require_GET
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import get_visibility, parse_visibility_key
+from apps.accounts.visibility import get_internal_visibility, get_visibility, parse_visibility_key
 from apps.deployments import permissions
 from apps.deployments.models import Service
 from apps.deployments.releases.matrix import build_matrix
@@ -50,7 +50,8 @@ def matrix_fragment(request: Request, slug: str) -> HttpResponse:
     visibility = get_visibility(request.person)
     release_visibility = permissions.get_release_visibility(request.person)
     matrix = build_matrix(_get_service(request, slug), visibility, release_visibility)
-    return render(request, "deployments/_matrix.html", {"matrix": matrix})
+    context = {"matrix": matrix, "internal_visibility": get_internal_visibility(request.person)}
+    return render(request, "deployments/_matrix.html", context)
 
 
 def is_relevant_event(event: Event, key: str) -> bool:
@@ -61,14 +62,15 @@ def is_relevant_event(event: Event, key: str) -> bool:
 def render_fragments(key: str, audience: str) -> str:
     """Render the partials of the service whose id is `key`.
 
-    `audience` holds the keys of the viewers' environment visibility and release visibility, joined by "|".
+    `audience` holds the keys of the viewers' environment, release and internal visibility, joined by "|".
     """
     service = Service.objects.get(pk=key)
-    visibilities = [parse_visibility_key(visibility_key) for visibility_key in audience.split("|")]
+    visibility, release_visibility, internal_visibility = map(parse_visibility_key, audience.split("|"))
     context = {
         "service": service,
-        "matrix": build_matrix(service, *visibilities),
-        "panels": build_environment_panels(service, *visibilities),
+        "internal_visibility": internal_visibility,
+        "matrix": build_matrix(service, visibility, release_visibility),
+        "panels": build_environment_panels(service, visibility, release_visibility),
     }
     return render_to_string("deployments/_service_partials.html", context)
 
@@ -80,4 +82,5 @@ def _get_service(request: Request, slug: str) -> Service:
 
 
 def _get_audience(person: Person) -> str:
-    return f"{get_visibility(person).key}|{permissions.get_release_visibility(person).key}"
+    visibilities = [get_visibility(person), permissions.get_release_visibility(person), get_internal_visibility(person)]
+    return "|".join(visibility.key for visibility in visibilities)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
+from django.db.models import OuterRef, Subquery
 from django.forms import BaseForm
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
@@ -12,6 +13,8 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.dual_control import list_pending_changes
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
@@ -22,7 +25,7 @@ from apps.deployments import archiving, lifecycle, permissions, service_descript
 from apps.deployments.archive_guard import require_active, require_active_service
 from apps.deployments.deployment_import import DEPLOYMENT_IMPORT
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.overview import get_production_environments, summarize_environments
+from apps.deployments.overview import get_production_environments
 from apps.deployments.production import account_history, separation
 from apps.deployments.production.host import fetch_host_report
 from apps.deployments.production.merging import resolve_deployment_id
@@ -62,11 +65,11 @@ def list_services(request: Request) -> HttpResponse:
     )
     production_service_ids = environments.order_by().values("service")
     other_services = Service.objects.visible_to(request.person).active().exclude(pk__in=production_service_ids)
-    page_ids = [environment.pk for environment in environment_page]
-    summaries = summarize_environments(environments.filter(pk__in=page_ids))
 
     context = {
-        "summaries": environment_page.with_rows(summaries),
+        "environments": environment_page,
+        "internal_visibility": get_internal_visibility(request.person),
+        "may_propose": permissions.may_propose_somewhere(request.person),
         "may_see_releases": permissions.may_see_releases(request.person),
         "may_see_all_releases": release_visibility.unrestricted,
         "other_services": search_queryset(
@@ -81,6 +84,29 @@ def list_services(request: Request) -> HttpResponse:
         "may_register": DEPLOYMENT_IMPORT.may(request.person),
     }
     return render(request, "deployments/services.html", context)
+
+
+@require_GET
+def verification_settings(request: Request) -> HttpResponse:
+    """List each environment's release verification settings."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    active = Environment.objects.active().filter(organisation=request.organisation)
+    visible = filter_by_visibility(active, get_internal_visibility(request.person))
+    visible_prerequisite = visible.filter(pk=OuterRef("requires_verification_in"))
+    environments = visible.select_related("service").annotate(
+        prerequisite_name=Subquery(visible_prerequisite.values("name"))
+    )
+    context = {
+        "environments": search_queryset(
+            request,
+            environments.order_by("service__name", "name", "pk"),
+            search_fields=("service__name", "service__slug", "name"),
+            singular="environment",
+            plural="environments",
+        ),
+        "may_manage_services": permissions.may_manage_services(request.person),
+    }
+    return render(request, "deployments/verification_settings.html", context)
 
 
 @require_http_methods(["GET", "POST"])
@@ -102,16 +128,22 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
     service = get_service_or_404(request, slug)
     visibility = get_visibility(request.person)
     release_visibility = permissions.get_release_visibility(request.person)
+    internal_visibility = get_internal_visibility(request.person)
+    cursor = get_latest_seq(service.organisation_id)  # the event after which live updates start
+    panels = build_environment_panels(service, visibility, release_visibility, internal_visibility)
+    freezes = {freeze for panel in panels for freeze in panel.freezes}
     context = {
-        "cursor": get_latest_seq(service.organisation_id),  # the event after which live updates start
+        "cursor": cursor,
         "matrix": build_matrix(service, visibility, release_visibility),
         "service": service,
         "components": service_description.list_components(service),
         "dependencies": service_description.list_dependencies(service, request.person),
         "dependents": archiving.get_dependents(service, request.person),
-        "panels": build_environment_panels(
-            service, visibility, release_visibility, get_internal_visibility(request.person)
-        ),
+        "panels": panels,
+        "shows_releases": any(panel.shows_releases for panel in panels),
+        "freezes": sorted(freezes, key=lambda freeze: freeze.created_at),
+        "internal_visibility": internal_visibility,
+        "may_propose": permissions.may_propose_somewhere(request.person),
         "may_manage_services": permissions.may_manage_services(request.person),
         "may_register": permissions.may_register(request.person, service),
         "may_see_internal": permissions.may_see_freezes(request.person),
@@ -200,7 +232,7 @@ def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -
         raise InvalidInputError("Enter a reason. Nothing was changed.", field="reason")
     mark_deployment = lifecycle.mark_good if form.cleaned_data["good"] == "yes" else lifecycle.mark_unfit
     mark_deployment(deployment, by=request.person, reason=form.cleaned_data["reason"])
-    return redirect("deployments:service", slug)
+    return redirect(reverse("deployments:service", args=[slug], fragment=f"deployment-{deployment.pk}"))
 
 
 @require_POST

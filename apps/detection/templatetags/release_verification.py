@@ -9,6 +9,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import VerificationState
 from apps.deployments.views.service_page import HistoryRow
 from apps.detection.verification.charts import Chart, load_charts
 from apps.detection.verification.connection_errors import load_connection_errors
@@ -21,6 +22,17 @@ register = template.Library()
 def verification_charts(deployment: Deployment, environment: Environment) -> list[Chart]:
     """Return the charts of one deployment."""
     return load_charts(environment, [deployment]).get(deployment.pk, [])
+
+
+@register.filter
+def current_verification(environments: Iterable[Environment]) -> Deployment | None:
+    """Return the live deployment to show first: one that failed, else one being verified, else the first."""
+    deployments = [environment.live for environment in environments if environment.live]
+    for state in (VerificationState.FAILED, VerificationState.PENDING):
+        for deployment in deployments:
+            if deployment.verification_state == state:
+                return deployment
+    return deployments[0] if deployments else None
 
 
 @register.simple_tag

@@ -79,7 +79,8 @@ class Chart:
     baseline_version: str
     before: Series
     after: Series
-    maximum: str
+    window: Window
+    axis_maximum: str  # empty if every value is zero
     threshold: str
     threshold_y: int
 
@@ -160,7 +161,8 @@ def _build_chart(
         baseline_version=baseline_version,
         before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale)),
         after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale)),
-        maximum=metric.format(highest_point),
+        window=window,
+        axis_maximum=metric.format(y_axis_top) if y_axis_top else "",
         threshold="" if threshold is None else metric.format(threshold),
         threshold_y=round(_to_y(threshold or 0, scale)),
     )

@@ -11,13 +11,12 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import FULL_VISIBILITY, get_internal_visibility
+from apps.accounts.visibility import get_internal_visibility
 from apps.deployments.models import Environment
-from apps.deployments.overview import ProductionSummary
 from apps.deployments.views.service_page import EnvironmentPanel
 from apps.readiness import current, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url
-from apps.readiness.results import CheckResult
+from apps.readiness.results import CheckResult, ReadinessState
 
 T = TypeVar("T")
 
@@ -29,6 +28,7 @@ register.filter("readiness_url", get_readiness_url)
 class ReadinessSection:
     """One environment's readiness on the service page."""
 
+    environment: Environment
     readiness: current.Readiness
     overridden_until: datetime | None
     may_check: bool
@@ -42,29 +42,32 @@ class ReadinessSection:
 
 
 @register.simple_tag
-def overview_readiness(rows: Sequence[ProductionSummary]) -> dict[UUID, current.Readiness]:
-    """The overview lists only environments whose internal details the viewer may see, so nothing is redacted."""
-    return current.get_readiness_by_environment([row.environment for row in rows], FULL_VISIBILITY)
-
-
-@register.simple_tag
-def readiness_sections(panels: Sequence[EnvironmentPanel], person: Person) -> dict[UUID, ReadinessSection]:
-    """Return a section for each environment whose releases the viewer may see."""
-    environments = [panel.environment for panel in panels if panel.shows_releases]
+def readiness_sections(panels: Sequence[EnvironmentPanel], person: Person) -> list[ReadinessSection]:
+    """Return a section for each active environment whose releases the viewer may see."""
+    environments = [panel.environment for panel in panels if panel.is_monitored]
     readiness_by_id = current.get_readiness_by_environment(environments, get_internal_visibility(person))
     override_expiries = gate_overrides.get_override_expiries(environments)
-    return {
-        environment.pk: ReadinessSection(
+    return [
+        ReadinessSection(
+            environment=environment,
             readiness=readiness_by_id[environment.pk],
             overridden_until=override_expiries.get(environment.pk),
             may_check=bool(permissions.may_check(person, environment)),
             may_override=bool(permissions.may_override_gate(person, environment)),
         )
         for environment in environments
-    }
+    ]
+
+
+@register.filter
+def least_ready(sections: Sequence[ReadinessSection]) -> ReadinessSection | None:
+    """Return the section to show first: the one in the worst state, preferring production."""
+    production_first = sorted(sections, key=lambda section: not section.environment.is_production)
+    states_worst_first = ReadinessState.values
+    return min(production_first, key=lambda section: states_worst_first.index(section.readiness.state), default=None)
 
 
 @register.filter
 def for_environment(values: Mapping[UUID, T], environment: Environment) -> T | None:
-    """Select an environment's entry from the result of a tag above."""
+    """Select an environment's entry from a mapping by ID."""
     return values.get(environment.pk)

@@ -1,0 +1,85 @@
+"""The state of each environment, for the overview, the service list and the release matrix."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db.models import DateTimeField, OuterRef, Subquery
+from django.urls import reverse
+
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.core.precompiled import Precompiled
+from apps.deployments.models import Environment
+from apps.deployments.overview import ProductionSummary, summarize_environments
+from apps.deployments.targets.eligibility import TargetStatus
+from apps.detection.verification.models import ReleaseObservation
+from apps.incidents.health import Health
+from apps.readiness.current import Readiness, get_readiness_by_environment
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES, RollbackState
+
+UNFINISHED_STATES = sorted({*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL})
+
+
+@dataclass(frozen=True)
+class EnvironmentRow:
+    """One environment. `health` and `rollback` are None for a viewer without internal access to it."""
+
+    environment: Environment  # annotated with `verification_ends_at`
+    summary: ProductionSummary
+    health: Health | None
+    readiness: Readiness
+    rollback: Rollback | None  # proposed or in progress
+
+    @property
+    def proposal_url(self) -> str:
+        """Where Roll back leads. A release that was already rolled back elsewhere joins that rollback's incident."""
+        if self.summary.live_fault == TargetStatus.ROLLED_BACK:
+            return reverse("rollbacks:for_environment", args=[self.environment.pk])
+        return reverse("rollbacks:new", query={"environment": str(self.environment.pk)})
+
+
+def list_unfinished_rollbacks(organisation_id: UUID, visibility: Visibility) -> list[Rollback]:
+    """Return the visible rollbacks that are proposed or in progress, oldest first."""
+    rollbacks = Rollback.objects.filter(organisation_id=organisation_id, state__in=UNFINISHED_STATES)
+    visible_rollbacks = filter_by_visibility(rollbacks, visibility)
+    return list(visible_rollbacks.only("number", "state", "service", "environment").order_by("number"))
+
+
+def build_rows(
+    environment_ids: Sequence[UUID],
+    health_by_environment: Mapping[UUID, Health],
+    rollbacks: Sequence[Rollback],
+    internal_visibility: Visibility,
+) -> list[EnvironmentRow]:
+    """Return a row for each environment, in order. Pass only environments whose releases the viewer may see."""
+    verification_end = Precompiled(Environment, _select_verification_end, DateTimeField())
+    environments = Environment.objects.filter(pk__in=environment_ids).annotate(verification_ends_at=verification_end)
+    summaries = summarize_environments(environments)
+    summaries.sort(key=lambda summary: environment_ids.index(summary.environment.pk))
+    readiness_by_id = get_readiness_by_environment([summary.environment for summary in summaries], internal_visibility)
+    # A rollback that has started takes precedence over the environment's proposals.
+    started_last = sorted(rollbacks, key=lambda rollback: rollback.state in EXCLUSIVE_STATES)
+    rollback_by_environment = {rollback.environment_id: rollback for rollback in started_last}
+
+    rows = []
+    for summary in summaries:
+        environment = summary.environment
+        has_internal_access = internal_visibility.includes(get_scope(environment))
+        row = EnvironmentRow(
+            environment=environment,
+            summary=summary,
+            health=health_by_environment[environment.pk] if has_internal_access else None,
+            readiness=readiness_by_id[environment.pk],
+            rollback=rollback_by_environment.get(environment.pk),
+        )
+        rows.append(row)
+    return rows
+
+
+def _select_verification_end() -> Subquery:
+    observations = ReleaseObservation.objects.filter(live_period__deployment=OuterRef("live"), finished_at=None)
+    return Subquery(observations.order_by("-created_at").values("ends_at")[:1])

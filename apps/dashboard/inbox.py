@@ -1,0 +1,208 @@
+"""The overview's "Needs you" list: what the viewer can act on, most urgent first."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Protocol
+from uuid import UUID
+
+from django.db.models import Q
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE
+from apps.accounts.permissions import get_permissions
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import filter_by_visibility, get_visibility
+from apps.approvals.models import ApprovalRequest
+from apps.communications.page_models import Page
+from apps.communications.updates.approval import KIND as UPDATE_REQUEST_KIND
+from apps.dashboard.due_items import list_due_items
+from apps.dashboard.environment_rows import EnvironmentRow
+from apps.dashboard.overview import Overview
+from apps.incidents.permissions import can_see_internal
+from apps.readiness.links import get_readiness_url
+from apps.readiness.results import ReadinessState
+from apps.rollbacks.states import RollbackState
+
+MAX_UNFOLDED_ITEMS = 4
+
+
+class PendingItem(Protocol):
+    """A vote, acknowledgement or invitation that the page shell has loaded."""
+
+    title: str
+    url: str
+    approval_request: ApprovalRequest | None
+
+
+@dataclass(frozen=True)
+class Task:
+    """One line of the list. `state` is a key of the "task" marks."""
+
+    state: str
+    title: str
+    subject: str
+    url: str
+    action: str
+    due_at: datetime | None = None
+    approval_request: ApprovalRequest | None = None
+    loss_count: int = 0
+
+
+@dataclass(frozen=True)
+class Inbox:
+    """A viewer's tasks. Those beyond the first few are folded, unless they are approvals or urgent."""
+
+    tasks: list[Task]
+    folded_tasks: list[Task]
+
+    @property
+    def count(self) -> int:
+        return len(self.tasks) + len(self.folded_tasks)
+
+
+def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
+    """Return the person's tasks. Without internal access, they have only their pending items."""
+    urgent_tasks = _list_approvals([item.approval_request for item in pending_items if item.approval_request])
+    tasks = [Task("open", item.title, "", item.url, "Review") for item in pending_items if not item.approval_request]
+    if can_see_internal(person):
+        urgent_tasks += _iter_stopped_rollbacks(overview, person)
+        urgent_tasks += _iter_pages(overview, person)
+        tasks += _iter_unhealthy_environments(overview, person)
+        tasks += _iter_bad_releases(overview, person)
+        tasks += _iter_updates(overview, person)
+        tasks += _iter_readiness_problems(overview, person)
+        tasks += _iter_deadlines(overview)
+
+    current_tasks = [task for task in tasks if task.state != "upcoming"]
+    upcoming_tasks = [task for task in tasks if task.state == "upcoming"]
+    ordered_tasks = urgent_tasks + current_tasks + upcoming_tasks
+    unfolded_count = max(len(urgent_tasks), MAX_UNFOLDED_ITEMS)
+    return Inbox(ordered_tasks[:unfolded_count], ordered_tasks[unfolded_count:])
+
+
+def _has_permission(person: Person, permission: str, target: object) -> bool:
+    """Like `may`, without the query that explains a denial."""
+    return get_visibility(person, permission).includes(get_scope(target))
+
+
+def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
+    """Return a task for each request, with those of incidents first. A joint vote accepts every member's data loss."""
+    joint_ids = [request.joint_id for request in requests if request.joint_id]
+    joint_loss_counts: Counter[UUID | None] = Counter()
+    if joint_ids:
+        for member in ApprovalRequest.objects.filter(joint__in=joint_ids).only("joint", "losses"):
+            joint_loss_counts[member.joint_id] += len(member.losses)
+    return [
+        Task(
+            state="open",
+            title=request.decision_title,
+            subject=f"Requested by {request.requester.name}",
+            url=request.url,
+            action=_get_review_label(request),
+            approval_request=request,
+            loss_count=joint_loss_counts[request.joint_id] if request.joint_id else len(request.losses),
+        )
+        for request in sorted(requests, key=lambda request: request.incident_id is None)
+    ]
+
+
+def _get_review_label(request: ApprovalRequest) -> str:
+    if request.kind == "rollback":
+        return "Review rollback"
+    return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
+
+
+def _iter_stopped_rollbacks(overview: Overview, person: Person) -> Iterator[Task]:
+    for rollback in overview.rollbacks:
+        if not _has_permission(person, OPERATE, rollback):
+            continue
+        subject = str(overview.environments.get(rollback.environment_id, ""))
+        url = rollback.get_absolute_url()
+        if rollback.state == RollbackState.NEEDS_OPERATOR:
+            yield Task("urgent", f"{rollback.reference} has stopped", subject, url, "View rollback")
+        elif rollback.state == RollbackState.PAUSED:
+            yield Task("open", f"{rollback.reference} is paused", subject, url, "View rollback")
+
+
+def _iter_pages(overview: Overview, person: Person) -> Iterator[Task]:
+    """Yield a task for each incident with an unacknowledged page, if the person was paged or is its commander."""
+    incidents = [incident for incident in overview.incidents if incident.is_paging]
+    if not incidents:
+        return
+    is_responsible = Q(notifications__person=person) | Q(incident__commander=person)
+    pages = Page.objects.triggered().filter(is_responsible, incident__in=incidents)
+    paged_ids = set(filter_by_visibility(pages, overview.visibility).values_list("incident", flat=True))
+    for incident in incidents:
+        if incident.pk in paged_ids:
+            subject = f"{incident.reference} {incident.title}"
+            yield Task("urgent", "Page not acknowledged", subject, f"{incident.get_absolute_url()}#pages", "View page")
+
+
+def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:
+    return [row for row in overview.environment_rows if row.environment.is_production]
+
+
+def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator[Task]:
+    """Yield a task for each production environment that is unhealthy and has no open incident."""
+    for row in _list_production_rows(overview):
+        environment = row.environment
+        health = overview.health[environment.pk]
+        is_undeclared = health.breaches and environment.pk not in overview.affected_ids
+        if is_undeclared and _has_permission(person, DECLARE, environment):
+            url = reverse("incidents:new", query={"environment": str(environment.pk)})
+            yield Task("urgent", f"{environment} is unhealthy", health.text, url, "Declare incident")
+
+
+def _iter_bad_releases(overview: Overview, person: Person) -> Iterator[Task]:
+    """Yield a task for each bad release that is live in production and is not being rolled back there."""
+    rows_by_release: dict[UUID, list[EnvironmentRow]] = defaultdict(list)
+    for row in _list_production_rows(overview):
+        live = row.summary.live
+        needs_rollback = row.summary.live_fault and not row.rollback
+        if live and needs_rollback and _has_permission(person, PROPOSE, row.environment):
+            rows_by_release[live.release_id or live.pk].append(row)
+    for release_id, rows in rows_by_release.items():
+        first_row = rows[0]
+        names = ", ".join(row.environment.name for row in rows)
+        subject = f"{first_row.environment.service.name} {names}"
+        url = first_row.proposal_url
+        if len(rows) > 1:
+            url = reverse("rollbacks:new", query={"release": str(release_id)})
+        yield Task("urgent", f"Bad release {first_row.summary.live} is live", subject, url, "Roll back")
+
+
+def _iter_updates(overview: Overview, person: Person) -> Iterator[Task]:
+    for incident in overview.incidents:
+        if not _has_permission(person, COMMUNICATE, incident):
+            continue
+        subject = f"{incident.reference} {incident.title}"
+        url = f"{incident.get_absolute_url()}#update"
+        due_at = incident.next_update_at
+        if due_at:
+            yield Task(_get_deadline_state(due_at), "Next update", subject, url, "Post update", due_at)
+        elif not incident.is_announced:
+            yield Task("open", "No stakeholder update yet", subject, url, "Post update")
+
+
+def _iter_readiness_problems(overview: Overview, person: Person) -> Iterator[Task]:
+    is_administrator = ADMINISTER in get_permissions(person)
+    for row in _list_production_rows(overview):
+        may_fix = is_administrator or _has_permission(person, PROPOSE, row.environment)
+        if may_fix and row.readiness.state == ReadinessState.NOT_READY:
+            url = get_readiness_url(row.environment)
+            yield Task("urgent", "Not ready to roll back", str(row.environment), url, "View fix")
+
+
+def _iter_deadlines(overview: Overview) -> Iterator[Task]:
+    for item in list_due_items(overview.organisation_id, overview.visibility):
+        yield Task(_get_deadline_state(item.due_at), item.title, item.text, item.url, "View", item.due_at)
+
+
+def _get_deadline_state(due_at: datetime) -> str:
+    return "overdue" if due_at < timezone.now() else "upcoming"
