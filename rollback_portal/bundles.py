@@ -34,13 +34,13 @@ STYLESHEETS = (
     "status-page",
     "message-templates",
     "settings",
+    "accounts",
     "connections",
     "difference",
     "search",
     "document",
     "editor",
     "import-review",
-    "runners",
 )
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (

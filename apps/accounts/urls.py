@@ -41,6 +41,7 @@ urlpatterns = [
         name="revoke_service_token",
     ),
     path("people/<uuid:person_id>/factors/removal/", access_views.reset_mfa, name="reset_mfa"),
+    path("people/roles/", role_views.list_roles, name="roles"),
     path("people/roles/new/", role_views.new_role, name="new_role"),
     path("people/roles/additions/", role_views.create_role, name="create_role"),
     path("people/roles/<slug:slug>/", role_views.show_role, name="role"),

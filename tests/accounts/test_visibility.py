@@ -96,6 +96,7 @@ UNSCOPED_PREFIXES = (
     "/accounts/",
     "/invitations/",  # the user's own
     "/people/",
+    "/people/roles/",
     "/roles/",
     "/tokens/",
     "/group-mappings/",

@@ -24,7 +24,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "set_contact": "accounts:update_contact",
     "create_holding": "accounts:assign_role",
     "delete_holding": "accounts:revoke_role",
-    "list_roles": "accounts:people",
+    "list_roles": "accounts:roles",
     "get_role": "accounts:role",
     "create_role": "accounts:create_role",
     "change_role": "accounts:update_role",

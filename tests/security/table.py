@@ -148,6 +148,7 @@ AUTHENTICATION = {
 }
 PEOPLE = {
     "accounts:people": INTERNAL_ONLY,
+    "accounts:roles": INTERNAL_ONLY,
     "accounts:person": INTERNAL_ONLY,
     "accounts:new_person": requires(ADMINISTER),
     "accounts:create_person": requires(ADMINISTER, body={"email": "new@harbour.example", "name": "New"}),

@@ -92,7 +92,7 @@ def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
     """Return the access of every active person, by name. Runs five queries regardless of the number of people."""
     people = list_holders(organisation.pk)
     tokens = _group_tokens_by_person(organisation)
-    factors = _group_factors_by_user(organisation)
+    factors = group_factors_by_user(organisation)
     grants = Grant.objects.select_related("service", "environment__service")
     role_queryset = Role.objects.filter(organisation=organisation).prefetch_related(
         Prefetch("grants", grants, to_attr="prefetched_grants")
@@ -185,7 +185,7 @@ def _group_tokens_by_person(organisation: Organisation) -> Mapping[UUID | None, 
     return tokens_by_person
 
 
-def _group_factors_by_user(organisation: Organisation) -> Mapping[UUID | None, tuple[str, ...]]:
+def group_factors_by_user(organisation: Organisation) -> Mapping[UUID | None, tuple[str, ...]]:
     factors_by_user: dict[UUID | None, set[str]] = defaultdict(set)
     users = Person.objects.filter(organisation=organisation).values("user")
     authenticators = Authenticator.objects.filter(user__in=users, type__in=FACTOR_LABELS)

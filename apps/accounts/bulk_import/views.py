@@ -25,7 +25,6 @@ class PreviewGroup(NamedTuple):
     """The preview rows that have the same outcome."""
 
     title: str
-    css_class: str
     visible_rows: list[CheckedRow]
     hidden_count: int  # zero or negative if every row is visible
     total_count: int
@@ -105,16 +104,15 @@ def _render_page(request: Request, importer: Importer, form: ImportForm, preview
 def _group_rows(preview: ImportPreview) -> list[PreviewGroup]:
     """Group the rows by outcome, omitting empty groups."""
     rows_without_warnings = [row for row in preview.new_rows if row.entry and not row.entry.warnings]
-    warning_css_class = "person"
     groups = [
-        _build_group("Invalid", preview.invalid_rows, css_class="broken"),
-        _build_group("New, with warnings", preview.warned_rows, css_class=warning_css_class),
+        _build_group("Invalid", preview.invalid_rows),
+        _build_group("New, with warnings", preview.warned_rows),
         _build_group("New", rows_without_warnings),
         _build_group("Skipped", preview.skipped_rows),
     ]
     return [group for group in groups if group.total_count]
 
 
-def _build_group(title: str, rows: list[CheckedRow], css_class: str = "") -> PreviewGroup:
+def _build_group(title: str, rows: list[CheckedRow]) -> PreviewGroup:
     hidden_count = len(rows) - MAX_PREVIEW_ROWS
-    return PreviewGroup(title, css_class, rows[:MAX_PREVIEW_ROWS], hidden_count, total_count=len(rows))
+    return PreviewGroup(title, rows[:MAX_PREVIEW_ROWS], hidden_count, total_count=len(rows))

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from django.contrib import messages
+from django.core.paginator import Paginator
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.utils import timezone
@@ -13,7 +14,7 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
 from apps.accounts.models import Duty, OnCallOverride, Rotation
-from apps.accounts.on_call import rotations, schedule
+from apps.accounts.on_call import rotations, schedule, shift_calendar
 from apps.accounts.on_call.forms import OverrideForm, RotationForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -32,10 +33,15 @@ class DutySection:
     duty: str
     name: str
     rotation: Rotation | None
-    current: list[schedule.OnCall]
+    current: schedule.OnCall | None
     upcoming: list[schedule.OnCall]
     form: RotationForm | None
     override_form: OverrideForm | None
+
+    @property
+    def overrides(self) -> list[OnCallOverride]:
+        """The unexpired overrides, which `list_rotations` prefetches."""
+        return getattr(self.rotation, "covered", [])
 
 
 @require_GET
@@ -105,7 +111,22 @@ def _render_page(
     elif isinstance(invalid_form, OverrideForm):
         sections[submitted_duty].override_form = invalid_form
     status = 200 if invalid_form is None else 422
-    return render(request, "accounts/on_call.html", {"sections": list(sections.values())}, status=status)
+    context = {
+        "sections": list(sections.values()),
+        "calendar": _build_calendar(request, rotations_by_duty),
+        "has_overrides": any(section.overrides for section in sections.values()),
+    }
+    return render(request, "accounts/on_call.html", context, status=status)
+
+
+def _build_calendar(request: Request, rotations_by_duty: dict[str, Rotation]) -> shift_calendar.ShiftCalendar | None:
+    """Return the requested calendar page, by default of the first duty that has a schedule."""
+    first_rotation = next(iter(rotations_by_duty.values()), None)
+    rotation = rotations_by_duty.get(request.GET.get("duty", ""), first_rotation)
+    if rotation is None:
+        return None
+    page = Paginator(range(shift_calendar.MAX_PAGE), per_page=1).get_page(request.GET.get("page"))
+    return shift_calendar.build_calendar(rotation, timezone.now(), page.number)
 
 
 def _build_section(
@@ -125,7 +146,7 @@ def _build_section(
         duty=duty,
         name=str(Duty(duty).label),
         rotation=rotation,
-        current=[current] if current else [],
+        current=current,
         upcoming=schedule.list_upcoming(rotation, now) if rotation else [],
         form=RotationForm(request.organisation, duty, rotation, all_people_picker) if can_edit else None,
         override_form=override_form,

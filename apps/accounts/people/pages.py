@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from django.db.models import QuerySet
+from dataclasses import dataclass
+from datetime import datetime
+
+from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts import membership, sessions
 from apps.accounts.access_review import confirmation
+from apps.accounts.access_review.listing import group_factors_by_user
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.models import Membership, Person, Role, Token
-from apps.accounts.on_call.schedule import list_on_call
+from apps.accounts.models import Membership, Organisation, Person, Role, Token
 from apps.accounts.people import duplicate_accounts, erasure
 from apps.accounts.people.invitations import needs_verification
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS, SEE_INTERNAL
@@ -20,60 +23,81 @@ from apps.accounts.sign_in import mfa
 from apps.core.list_pages import ListPage, search_list, search_queryset
 
 
+@dataclass(frozen=True)
+class UserFilter:
+    """A choice in the users table's filter menu. `key` is the value of the `filter` query parameter."""
+
+    key: str
+    label: str
+    condition: Q
+
+
+@dataclass
+class UserRow:
+    """A row of the users table. Sign-in details are set only for active users, and only for administrators."""
+
+    person: Person
+    factors: tuple[str, ...] = ()
+    last_sign_in: datetime | None = None
+
+
+ALL_USERS = UserFilter("", "All users", Q())
+STATUS_FILTERS = (
+    ALL_USERS,
+    UserFilter("invited", "Invited", Q(membership=Membership.INVITED)),
+    UserFilter("deactivated", "Deactivated", Q(active=False) & ~Q(membership=Membership.INVITED)),
+    UserFilter("no-role", "No role", Q(active=True, role_assignments=None)),
+)
+
+
 def build_people_context(request: Request) -> dict[str, object]:
-    """Return the people page's context: roles with their members, people without a role, and former members.
-
-    During a search, the role sections are omitted and `search_results` holds the matches.
-    """
+    """Return the users table, its filters, and the access problems that need attention."""
     viewer = request.person
-    all_people = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
-    search_results = _search_people(request, all_people.prefetch_related("roles").distinct(), page_param="page")
-    context = {
-        "search_results": search_results,
-        "on_call": list_on_call(viewer.organisation_id),
-        "may_administer": may(viewer, ADMINISTER),
-        "review_status": confirmation.get_review_status(viewer.organisation) if may(viewer, ADMINISTER) else None,
-    }
-    if search_results.query:
-        return context
-    return {**context, **_build_role_sections(request, all_people)}
+    may_administer = may(viewer, ADMINISTER)
+    all_staffing = role_pages.list_role_staffing(viewer)
+    held_roles = [staffing.role for staffing in all_staffing if staffing.holders]
+    role_filters = [UserFilter(f"role-{role.slug}", role.name, Q(roles=role)) for role in held_roles]
+    filters_by_key = {user_filter.key: user_filter for user_filter in (*STATUS_FILTERS, *role_filters)}
+    selected_filter = filters_by_key.get(request.GET.get("filter", ""), ALL_USERS)
 
-
-def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, object]:
-    """Return the sections of the people page, each paginated through its own query parameter.
-
-    Active roles have or need members, vacant roles are unused, and gaps are warnings about understaffed roles.
-    """
-    overview = role_pages.build_overview(request.person)
-    without_role = all_people.filter(active=True, role_assignments=None)
-    invited = all_people.filter(membership=Membership.INVITED).prefetch_related("roles")
-    former_members = all_people.filter(active=False).exclude(membership=Membership.INVITED)
+    users = _search_users(request, selected_filter)
+    rows = [UserRow(person) for person in users]
+    if may_administer:
+        _add_sign_in_details(rows, viewer.organisation)
+    duplicate_pairs = duplicate_accounts.list_active_pairs(viewer.organisation_id)
     return {
-        "active_roles": search_list(request, overview.held, singular="role", plural="roles", page_param="roles_page"),
-        "gaps": search_list(request, overview.gaps, singular="gap", plural="gaps", page_param="gaps_page"),
-        "vacant_roles": overview.vacant,
+        "users": users.with_rows(rows),
+        "status_filters": STATUS_FILTERS,
+        "role_filters": role_filters,
+        "selected_filter": selected_filter,
+        "understaffed_roles": [staffing for staffing in all_staffing if staffing.gaps],
         "duplicate_pairs": search_list(
-            request,
-            duplicate_accounts.list_active_pairs(request.person.organisation_id),
-            singular="pair",
-            plural="pairs",
-            page_param="pairs_page",
+            request, duplicate_pairs, singular="pair", plural="pairs", page_param="pairs_page"
         ),
-        "without_role": _search_people(request, without_role, page_param="without_page"),
-        "invited": _search_people(request, invited, page_param="invited_page"),
-        "deactivated": _search_people(request, former_members, page_param="gone_page"),
+        "may_administer": may_administer,
+        "review_status": confirmation.get_review_status(viewer.organisation) if may_administer else None,
     }
 
 
-def _search_people(request: Request, queryset: QuerySet[Person], page_param: str) -> ListPage:
+def _search_users(request: Request, user_filter: UserFilter) -> ListPage:
+    people = Person.objects.filter(user_filter.condition, organisation=request.organisation, erased_at=None)
+    people = people.select_related("user").prefetch_related("roles").distinct()
     return search_queryset(
         request,
-        queryset,
+        people.order_by("-active", "name", "pk"),
         search_fields=("name", "email", "roles__name"),
         singular="user",
         plural="users",
-        page_param=page_param,
     )
+
+
+def _add_sign_in_details(rows: list[UserRow], organisation: Organisation) -> None:
+    factors_by_user = group_factors_by_user(organisation)
+    for row in rows:
+        # An invited or deactivated user's account may be in use in another organisation.
+        if row.person.active and row.person.user:
+            row.factors = factors_by_user.get(row.person.user_id, ())
+            row.last_sign_in = row.person.user.last_login
 
 
 def build_person_context(person: Person, viewer: Person) -> dict[str, object]:

@@ -30,7 +30,7 @@ from apps.core.forms import capture_form_errors, clean_or_raise
 
 @require_GET
 def list_people(request: Request) -> HttpResponse:
-    """List all people by role."""
+    """List users, including invited and deactivated ones."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     return render(request, "accounts/people.html", pages.build_people_context(request))
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from django.db.models import Prefetch, QuerySet
 
@@ -29,27 +29,9 @@ def get_roles(organisation: Organisation) -> QuerySet[Role]:
     )
 
 
-class RoleOverview(NamedTuple):
-    held: list[RoleStaffing]  # or needed
-    vacant: list[RoleStaffing]
-    gaps: list[tuple[Role, str]]  # a role and the message about its staffing gap
-
-
-def build_overview(viewer: Person) -> RoleOverview:
-    """Split the roles into used and unused ones, and list their staffing problems, such as a missing backup.
-
-    A role is used if it has members, or if an approval rule or a playbook requires it.
-    """
-    all_staffing = _list_role_staffing(viewer)
-    used = [staffing for staffing in all_staffing if staffing.holders or staffing.is_needed]
-    unused = [staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed]
-    gaps = [(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps]
-    return RoleOverview(held=used, vacant=unused, gaps=gaps)
-
-
 def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     """Return the context of a role's page: holders, substitutes, and organisation-wide and scoped permissions."""
-    all_staffing = _list_role_staffing(viewer)
+    all_staffing = list_role_staffing(viewer)
     staffing = next(candidate for candidate in all_staffing if candidate.role == role)
     prefetched_role: Any = staffing.role  # Role does not declare `prefetched_grants`
     visible_grants = [grant for grant in prefetched_role.prefetched_grants if can_see(viewer, grant)]
@@ -62,10 +44,11 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     }
 
 
-def _list_role_staffing(viewer: Person) -> list[RoleStaffing]:
-    return assess_staffing(
-        get_roles(viewer.organisation), list_holders(viewer.organisation_id), list_requirements(viewer)
-    )
+def list_role_staffing(viewer: Person) -> list[RoleStaffing]:
+    """Return every role's staffing. Roles with gaps come first, and roles without members last."""
+    roles = get_roles(viewer.organisation)
+    all_staffing = assess_staffing(roles, list_holders(viewer.organisation_id), list_requirements(viewer))
+    return sorted(all_staffing, key=lambda staffing: (not staffing.gaps, not staffing.holders))
 
 
 def _get_permission_labels(permissions: list[str]) -> list[str]:

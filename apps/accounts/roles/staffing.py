@@ -29,6 +29,14 @@ class RoleRequirement:
     scope: Scope = ORGANISATION_SCOPE
 
 
+@dataclass(frozen=True)
+class StaffingGap:
+    """A reason why a required role may not respond, as a short label and as a sentence."""
+
+    label: str
+    message: str
+
+
 @dataclass
 class RoleStaffing:
     """A role with its holders, substitutes, what requires it, and its staffing gaps."""
@@ -37,7 +45,7 @@ class RoleStaffing:
     holders: Sequence[Holder]
     substitutes: Sequence[Person]
     needed_by: Sequence[str]
-    gaps: list[str] = field(default_factory=list)
+    gaps: list[StaffingGap] = field(default_factory=list)
 
     @property
     def is_needed(self) -> bool:
@@ -103,19 +111,20 @@ def _assess_role(
     # A requirement is met by a holder of any one of its roles.
     unmet_sources = [requirement.source for requirement in requirements if filled_slugs.isdisjoint(requirement.roles)]
     if unmet_sources:
-        staffing.gaps.append(f"This role has no members but is required by {_summarise_names(unmet_sources)}.")
+        message = f"This role has no members but is required by {_summarise_names(unmet_sources)}."
+        staffing.gaps.append(StaffingGap("No members", message))
 
     has_no_alternative_role = any(requirement.roles == (role.slug,) for requirement in requirements)
     depends_on_one_person = len(holders) == 1 and not substitutes
     if has_no_alternative_role and depends_on_one_person:
-        staffing.gaps.append(f"{holders[0].name} is the only member, and the role has no backup approver.")
+        message = f"{holders[0].name} is the only member, and the role has no backup approver."
+        staffing.gaps.append(StaffingGap("No backup approver", message))
 
     if staffing.is_needed:
-        staffing.gaps += [
-            f"{person.name} is unreachable: they have no phone number and have never signed in."
-            for person in holders
-            if not person.is_reachable
-        ]
+        for person in holders:
+            if not person.is_reachable:
+                message = f"{person.name} is unreachable: they have no phone number and have never signed in."
+                staffing.gaps.append(StaffingGap("Unreachable member", message))
     return staffing
 
 

@@ -1,4 +1,4 @@
-"""Views for showing, creating and editing roles."""
+"""Views for listing, showing, creating and editing roles."""
 
 from __future__ import annotations
 
@@ -19,6 +19,20 @@ from apps.accounts.roles import changes, pages
 from apps.accounts.roles.forms import GrantForm, RoleForm, SubstitutesForm
 from apps.core.forms import capture_form_errors
 from apps.core.list_pages import search_list
+
+
+@require_GET
+def list_roles(request: Request) -> HttpResponse:
+    """List roles with their members, backup approvers and coverage gaps."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    roles = search_list(
+        request,
+        pages.list_role_staffing(request.person),
+        get_text=lambda staffing: f"{staffing.role.name} {staffing.role.duties}",
+        singular="role",
+        plural="roles",
+    )
+    return render(request, "accounts/roles.html", {"roles": roles, "may_administer": may(request.person, ADMINISTER)})
 
 
 @require_GET

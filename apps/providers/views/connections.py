@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
+from dataclasses import dataclass
 
 from django.contrib import messages
 from django.db.models import QuerySet
@@ -45,6 +47,14 @@ from rollback_portal.sdk.contract import Provider
 USAGE_SEARCH_FIELDS = ("environment__service__name", "environment__name", "role")
 
 
+@dataclass(frozen=True)
+class ConnectionRow:
+    connection: Connection
+    tile: tiles.ProviderTile
+    warnings: Sequence[str]
+    is_withheld: bool
+
+
 @require_GET
 def list_connections(request: Request) -> HttpResponse:
     """List the organisation's connections with the findings of their latest check."""
@@ -52,10 +62,11 @@ def list_connections(request: Request) -> HttpResponse:
     warnings_by_connection = collect_remarks(request.organisation.pk)
     rows = []
     for connection in visible_connections(request).order_by("name"):
-        provider = get_provider(connection)
+        tile = tiles.ProviderTile(get_provider(connection))
         # Credentials are withheld from use if the connection's destination has changed since they were entered.
         withheld_reason = credentials.get_withheld_reason(connection)
-        rows.append((connection, provider, warnings_by_connection.get(connection.pk), withheld_reason))
+        warnings = warnings_by_connection.get(connection.pk, [])
+        rows.append(ConnectionRow(connection, tile, warnings, is_withheld=bool(withheld_reason)))
     context = {"connections": rows, "may_connect": permissions.may_connect(request.person)}
     return render(request, "providers/list.html", context)
 

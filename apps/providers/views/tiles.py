@@ -17,7 +17,7 @@ from rollback_portal.sdk.contract import Provider
 LOGO_SPRITE = "icons/providers.svg"
 MAX_QUERY_LENGTH = 100
 MAX_SPECIALISED_ROLES = 3  # a provider with more roles is general-purpose
-ROLE_LABELS = {  # in display order
+ROLE_LABELS = {
     "hosting": "Hosting",
     "flags": "Feature flags",
     "database": "Database",
@@ -41,6 +41,28 @@ ROLE_LABELS = {  # in display order
 
 
 @dataclass(frozen=True)
+class Category:
+    """A heading in the grid. Its providers use `icon` if they have no logo."""
+
+    title: str
+    icon: str
+    roles: tuple[str, ...] = ()
+
+
+OTHER_CATEGORY = Category("Other", "box")
+CATEGORIES = (  # in display order
+    Category("Hosting", "server", ("hosting",)),
+    Category("Feature flags", "flag", ("flags",)),
+    Category("Databases and caches", "database", ("database", "backend", "cache", "data")),
+    Category("Code, images and issues", "git-compare", ("code", "registry", "tracker")),
+    Category("Monitoring", "activity", ("errors", "metrics")),
+    Category("Paging", "phone", ("paging", "phone")),
+    Category("Communication", "message-square", ("chat", "mail", "status")),
+    OTHER_CATEGORY,
+)
+
+
+@dataclass(frozen=True)
 class ProviderTile:
     """A provider as it appears in the grid."""
 
@@ -59,15 +81,15 @@ class ProviderTile:
 
     @property
     def logo_url(self) -> str:
-        """The URL of the logo in the sprite, or "" if the tile shows a monogram instead."""
+        """The URL of the logo in the sprite, or "" if the tile shows its category's icon instead."""
         return f"{static(LOGO_SPRITE)}#{self.provider.slug}" if self.provider.slug in _load_logo_slugs() else ""
 
     @property
-    def monogram(self) -> str:
-        """The first two capitals of the name, or else its first letter."""
-        base_name, _, _qualifier = self.provider.name.partition("(")
-        capitals = "".join(letter for letter in base_name if letter.isupper())
-        return capitals[:2] or self.provider.name[:1].upper()
+    def category(self) -> Category:
+        """The category of the provider's first role."""
+        if self.is_general_purpose:
+            return OTHER_CATEGORY
+        return next((category for category in CATEGORIES if self.provider.roles[0] in category.roles), OTHER_CATEGORY)
 
 
 def get_query(request: HttpRequest) -> str:
@@ -75,7 +97,7 @@ def get_query(request: HttpRequest) -> str:
 
 
 def search_tiles(query: str) -> list[ProviderTile]:
-    """Return the tiles that match every term in `query`, ordered by purpose and name."""
+    """Return the tiles that match every term in `query`, ordered by category and name."""
     terms = query.casefold().split()
     matches = []
     for provider in registry.list_providers():
@@ -92,10 +114,7 @@ def _get_search_text(tile: ProviderTile) -> str:
 
 
 def _get_sort_key(tile: ProviderTile) -> tuple[int, str]:
-    """Order by the provider's first role, with general-purpose providers last, and then by name."""
-    role = "" if tile.is_general_purpose else tile.provider.roles[0]
-    position = list(ROLE_LABELS).index(role) if role in ROLE_LABELS else len(ROLE_LABELS)
-    return position, tile.provider.name.casefold()
+    return CATEGORIES.index(tile.category), tile.provider.name.casefold()
 
 
 @cache
