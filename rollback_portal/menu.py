@@ -20,6 +20,7 @@ class MenuItem:
     other_prefixes: tuple[str, ...] = ()  # subpages outside `url`
     group: str = ""  # its heading in the settings menu
     keywords: str = ""  # other words that find it in the command palette
+    is_organisation_wide: bool = False  # a permission in one service or environment is not enough
 
     @property
     def heading(self) -> str:
@@ -75,7 +76,7 @@ INSIGHT_PAGES = (
 SETTINGS_PAGES = (
     MenuItem("Getting started", "/start/", ADMINISTER, group="Organisation"),
     MenuItem("Severities and clients", "/incidents/settings/", group="Organisation"),
-    MenuItem("Audit log", "/audit/", group="Organisation"),
+    MenuItem("Audit log", "/audit/", group="Organisation", is_organisation_wide=True),
     MenuItem("Users", "/people/", group="Access", keywords="invitations"),
     MenuItem("Roles", "/people/roles/", group="Access", keywords="permissions"),
     MenuItem("Groups", "/people/groups/", ADMINISTER, group="Access", keywords="sso"),
@@ -86,8 +87,14 @@ SETTINGS_PAGES = (
     MenuItem("Notification rules", "/notification-rules/", ADMINISTER, group="Rules", keywords="slack email"),
     MenuItem("Automatic rollbacks", "/automatic-rollbacks/", group="Rules"),
     MenuItem("Release verification", "/release-verification/", group="Rules"),
-    MenuItem("Connections", "/connections/", group="Integrations", keywords="integrations providers slack"),
-    MenuItem("Runners", "/runners/", group="Integrations"),
+    MenuItem(
+        "Connections",
+        "/connections/",
+        group="Integrations",
+        keywords="integrations providers slack",
+        is_organisation_wide=True,
+    ),
+    MenuItem("Runners", "/runners/", group="Integrations", is_organisation_wide=True),
 )
 SETTINGS = Section("Settings", "settings", "e", SETTINGS_PAGES, group="Account", landing_url="/people/")
 SECTIONS = (
@@ -159,8 +166,12 @@ def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
     """
     if not may_in_any_scope(viewer, SEE_INTERNAL):
         return []
-    permissions = {SEE_INTERNAL, *get_permissions(viewer)}
-    return [page for page in MENU_PAGES.values() if page.permission in permissions]
+    organisation_permissions = get_permissions(viewer)
+    permissions = {SEE_INTERNAL, *organisation_permissions}
+    pages = [page for page in MENU_PAGES.values() if page.permission in permissions]
+    if organisation_permissions.isdisjoint({SEE_INTERNAL, ADMINISTER}):
+        return [page for page in pages if not page.is_organisation_wide]
+    return pages
 
 
 def find_page(path: str) -> MenuItem | None:

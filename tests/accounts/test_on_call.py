@@ -115,11 +115,11 @@ def test_rotation_set_in_form_is_returned_by_api(team, ada, theo, beth) -> None:
     form_data = {"person_0": theo.pk, "person_1": beth.pk, "role": role.pk, "days": 1, "hands_over_at": "09:00"}
     assert browser.post("/people/on-call/primary/", form_data)["Location"] == "/people/on-call/"
     page = browser.get("/people/on-call/").content.decode()
-    assert "No on-call schedule" in page  # for the secondary and manager duties
-    assert "Next: " in page
+    assert "No schedule" in page  # for the secondary and manager duties
+    assert 'data-label="Next"' in page
     (shift,) = make_api_client(ada, "read").get("/api/v1/on-call").json()["items"]
     assert {shift["person"]["name"], shift["next"][0]["person"]["name"]} == {"Theo", "Beth"}
-    assert shift["person"]["name"] in sign_in(ada).get("/people/").content.decode()
+    assert shift["person"]["name"] in page
 
 
 def test_empty_member_list_removes_rotation(team, ada, rotation) -> None:

@@ -46,13 +46,13 @@ def create_organisation(page: Page) -> None:
     page.get_by_label("Email").fill(ADMIN)
     page.get_by_label("Password").first.fill(PASSWORD)
     page.get_by_role("button", name="Create organisation").click()
-    expect(page.locator(".shell-bar")).to_contain_text("Northwind")
+    expect(page.locator("#sidebar")).to_contain_text("Northwind")
     assert fits_viewport_width(page)
 
 
 def open_nav_section(page: Page, name: str) -> None:
-    page.locator(".shell-nav").get_by_role("link", name=name, exact=True).click()
-    expect(page.locator('.shell-nav [aria-current="page"]')).to_have_text(name)
+    page.locator("#sidebar nav").get_by_role("link", name=re.compile(rf"^\s*{name}")).click()
+    expect(page.locator('#sidebar nav [aria-current="page"]')).to_contain_text(name)
 
 
 def connect_production(page: Page, simulators: Any) -> None:
@@ -96,8 +96,8 @@ def declare_and_resolve(page: Page) -> None:
 
 
 def sign_out_and_reset_password(page: Page, url: str) -> None:
-    page.locator(".person-menu > summary").click()
-    page.locator(".person-menu").get_by_role("button", name="Sign out").click()
+    page.locator(".account-menu > summary").click()
+    page.locator(".account-menu").get_by_role("button", name="Sign out").click()
     expect(page.get_by_label("Password")).to_be_visible()
     page.get_by_role("link", name="Forgot password?").click()
     page.get_by_label("Email").fill(ADMIN)
@@ -105,7 +105,7 @@ def sign_out_and_reset_password(page: Page, url: str) -> None:
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
     page.goto(wait_for_emailed_link(url, ADMIN))
     set_new_password(page, "another long pass phrase")
-    expect(page.locator(".shell-bar")).to_contain_text("Northwind")
+    expect(page.locator("#sidebar")).to_contain_text("Northwind")
 
 
 def set_new_password(page: Page, password: str) -> None:
@@ -121,7 +121,7 @@ def set_invitee_password(people: DemoUsers) -> None:
     expect(page.get_by_role("heading", level=1)).to_have_text("Welcome to Northwind")
     page.get_by_label("Password").fill(PASSWORD)
     page.get_by_role("button", name="Accept invitation").click()
-    expect(page.locator(".shell-bar")).to_be_visible()
+    expect(page.locator("#sidebar")).to_be_visible()
     assert fits_viewport_width(page)
     page.goto(f"{people.url}/rollbacks/")
     expect(page.get_by_text("No rollbacks yet")).to_be_visible()

@@ -11,33 +11,66 @@ import pytest
 from django.core import mail
 from django.test import Client
 
-from apps.accounts.models import Organisation, Person, Token
-from apps.accounts.permission_codes import ADMINISTER, APPROVE
+from apps.accounts.models import Organisation, Person, Role, Token
+from apps.accounts.permission_codes import ADMINISTER, APPROVE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.timeline.models import Event
-from rollback_portal.menu import SECTIONS
+from rollback_portal.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
+from tests.accounts.support.scoped_permissions import grant
+from tests.deployments.factories import ServiceFactory
 
 MAX_QUERIES = 22  # per page: session, person, permissions, layout and content
 
 
-def test_people_are_grouped_by_role(ada: Person, rae: Person) -> None:
-    page = sign_in(rae).get("/people/").content.decode().partition("<main")[2]
-    assert page.index("Administrator") < page.index("Ada Admin") < page.index("Rae Reliability")
-    assert "Invite user" not in page
+def test_users_are_listed_with_their_roles(ada: Person, rae: Person) -> None:
+    table = sign_in(rae).get("/people/").content.decode().partition("<table")[2]
+    assert table.index("Ada Admin") < table.index("Administrator") < table.index("Rae Reliability")
+
+
+def test_only_administrators_see_sign_in_details_and_actions(ada: Person, rae: Person) -> None:
+    admin_page = sign_in(ada).get("/people/").content.decode()
+    member_page = sign_in(rae).get("/people/").content.decode()
+    for text in ("Two-factor", "Last sign-in", "Invite user"):
+        assert text in admin_page
+        assert text not in member_page
+
+
+def test_sign_in_details_of_inactive_users_are_hidden(ada: Person, rae: Person) -> None:
+    sign_in(rae)
+    Person.objects.filter(pk=rae.pk).update(active=False)
+    rows = sign_in(ada).get("/people/").context["users"]
+    assert [row.person for row in rows if row.last_sign_in] == [ada]
+
+
+def test_users_are_filtered_by_role_or_status(ada: Person, rae: Person) -> None:
+    browser = sign_in(ada)
+    PersonFactory(organisation=ada.organisation, name="Noor", roles=[])
+    browser.post("/people/additions/", {"email": "kim@harbour.example", "name": "Kim"})
+    browser.post(f"/people/{rae.pk}/deactivation/")
+    names_by_filter = {
+        "role-admin": [ada.name],
+        "invited": ["Kim"],
+        "deactivated": [rae.name],
+        "no-role": ["Noor"],
+        "unknown": [ada.name, "Noor", "Kim", rae.name],
+    }
+    for key, names in names_by_filter.items():
+        rows = browser.get("/people/", {"filter": key}).context["users"]
+        assert [row.person.name for row in rows] == names
 
 
 def test_duplicate_names_are_flagged(ada: Person, rae: Person) -> None:
     assert "Possible duplicate accounts" not in sign_in(ada).get("/people/").content.decode()
     namesake = PersonFactory(organisation=rae.organisation, name=f" {rae.name.upper()} ")
     page = sign_in(ada).get("/people/").content.decode()
-    assert page.index("Possible duplicate accounts") < page.index(namesake.email)
+    assert page.index("Possible duplicate accounts") < page.rindex(namesake.email)
     Person.objects.filter(pk=namesake.pk).update(active=False)
     assert "Possible duplicate accounts" not in sign_in(ada).get("/people/").content.decode()
 
 
-@pytest.mark.parametrize("path", ["/people/", "/profile/"])
+@pytest.mark.parametrize("path", ["/people/", "/people/roles/", "/profile/"])
 def test_query_count_is_bounded_with_many_people(
     ada: Person, team: Organisation, path: str, django_assert_max_num_queries: Any
 ) -> None:
@@ -135,7 +168,7 @@ def test_htmx_403_renders_banner(rae: Person, sam: Person) -> None:
     response = sign_in(rae).post(f"/people/{sam.pk}/deactivation/", headers={"HX-Request": "true"})
     assert response.status_code == 403
     assert response["HX-Retarget"] == ".messages"
-    assert response.content.startswith(b'<div class="banner"')
+    assert response.content.startswith(b'<div class="banner banner-danger"')
 
 
 def test_token_is_shown_once_and_works_until_revoked(ada: Person) -> None:
@@ -197,6 +230,24 @@ def _strip_volatile_content(content: bytes) -> str:
 
 def test_all_menu_pages_load_and_stakeholder_sees_only_status(ada: Person, sam: Person) -> None:
     browser = sign_in(ada)
-    for page in {page.url for pages in SECTIONS.values() for page in pages}:
-        assert browser.get(page).status_code == 200, page
-    assert [section.title for section in sign_in(sam).get("/").context["nav"]] == ["Status"]
+    for url in MENU_PAGES:
+        assert browser.get(url).status_code == 200, url
+    assert sign_in(sam).get("/").context["navigation"].sections == []
+
+
+@pytest.mark.parametrize("role_slug", ["admin", "reliability-partner", "contractor"])
+def test_settings_menu_matches_page_titles_and_permissions(team: Organisation, role_slug: str) -> None:
+    contractor = Role.objects.create(organisation=team, slug="contractor", name="Contractor", permission_codes=[])
+    grant(contractor, SEE, SEE_INTERNAL, service=ServiceFactory(organisation=team))
+    viewer = PersonFactory(organisation=team, roles=[role_slug])
+    browser = sign_in(viewer)
+    allowed_pages = list_allowed_pages(viewer)
+    assert allowed_pages
+    for page in (*SETTINGS_PAGES, *ON_CALL_PAGES):
+        if page.group == "Rules":  # these pages belong to other apps
+            continue
+        response = browser.get(page.url)
+        if page in allowed_pages:
+            assert f"<h1>{page.title}</h1>" in response.content.decode(), page.url
+        else:
+            assert response.status_code == 403, page.url

@@ -14,7 +14,7 @@ from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignme
 from apps.accounts.permissions import may
 from apps.accounts.roles import changes
 from apps.accounts.roles.holders import list_holders
-from apps.accounts.roles.pages import build_overview, get_roles
+from apps.accounts.roles.pages import get_roles, list_role_staffing
 from apps.accounts.roles.staffing import RoleRequirement, assess_staffing
 from apps.approvals.models import Rule
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
@@ -197,7 +197,7 @@ def test_owner_or_admin_can_change_phone_number(ada: Person, sam: Person) -> Non
 
 def get_coverage_gaps(team: Organisation, *needs: RoleRequirement) -> dict[str, list[str]]:
     return {
-        coverage.role.slug: coverage.gaps
+        coverage.role.slug: [gap.message for gap in coverage.gaps]
         for coverage in assess_staffing(get_roles(team), list_holders(team.pk), needs)
         if coverage.gaps
     }
@@ -244,21 +244,22 @@ def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Perso
         escalation_policy=[],
         acknowledgement_roles=["auditor"],
     )
-    gaps = {role.slug: gap for role, gap in build_overview(rae).gaps}
+    gaps = {staffing.role.slug: staffing.gaps[0].message for staffing in list_role_staffing(rae) if staffing.gaps}
     assert gaps["security-specialist"] == "This role has no members but is required by the rule “Payments”."
     assert "Payments" in gaps["auditor"]
 
 
-def test_users_page_shows_gaps_and_backup_approvers(ada: Person, rae: Person, team: Organisation) -> None:
+def test_roles_page_shows_gaps_and_backup_approvers(ada: Person, rae: Person, team: Organisation) -> None:
     Rule.objects.create(organisation=team, name="Payments", required_approvers={"all_of": ["security-specialist"]})
     changes.set_substitutes(get_role(team, "reliability-partner"), [ada], by=SYSTEM)
-    page = sign_in(rae).get("/people/").content.decode()
-    assert 'data-tone="broken" aria-labelledby="gaps"' in page
-    assert "This role has no members but is required by the rule “Payments”." in page
-    assert "Backup approvers, by priority" in page
+    assert "coverage gap" in sign_in(rae).get("/people/").content.decode()
+    rows = sign_in(rae).get("/people/roles/").content.decode().split("<tr>")
+    assert any("Security Specialist" in row and "No members" in row for row in rows)
+    assert any(rae.name in row and ada.name in row for row in rows if "Reliability Partner" in row)
     # Rae is not an administrator, so the role page is read-only.
     role_page = sign_in(rae).get("/people/roles/security-specialist/").content.decode()
     assert "You do not have permission to manage users" in role_page
+    assert "This role has no members but is required by the rule “Payments”." in role_page
     assert "Save role" not in role_page
 
 

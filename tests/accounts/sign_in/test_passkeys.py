@@ -51,12 +51,13 @@ def test_passkey_registration_sign_in_and_reauthentication(ada: Person, page: Pa
     # Ten minutes later, creating a token requires reauthentication; the form input is preserved.
     backdate_sign_ins(600)
     page.goto("/profile/")
-    page.get_by_label("Token name").fill("ci pipeline")
     page.get_by_role("button", name="Create token").click()
+    page.get_by_label("Token name").fill("ci pipeline")
+    page.get_by_role("dialog").get_by_role("button", name="Create token").click()
     expect(page.get_by_role("heading", name="Sign in again")).to_be_visible()
     page.get_by_role("button", name="Use a passkey").click()
     expect(page.get_by_label("Token name")).to_have_value("ci pipeline")
-    page.get_by_role("button", name="Create token").click()
+    page.get_by_role("dialog").get_by_role("button", name="Create token").click()
     expect(page.locator("[data-token]")).to_be_visible()
     assert Token.objects.get().name == "ci pipeline"
 

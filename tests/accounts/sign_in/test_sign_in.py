@@ -103,7 +103,7 @@ def test_sign_out_requires_post(ada: Person) -> None:
 def test_login_requires_csrf_token(ada: Person) -> None:
     response = Client(enforce_csrf_checks=True).post(LOGIN, {"login": ada.email, "password": PASSWORD})
     assert response.status_code == 403
-    assert b"Nothing was changed" in response.content
+    assert b"This form has expired" in response.content
 
 
 def test_signup_is_disabled(db: None) -> None:

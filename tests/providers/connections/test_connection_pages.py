@@ -45,10 +45,10 @@ def test_every_provider_is_offered(admin: Client) -> None:
     assert [provider.name for provider in registry.list_providers() if provider.name not in html] == []
 
 
-def test_tile_has_logo_or_monogram(admin: Client) -> None:
+def test_tile_has_logo_or_category_icon(admin: Client) -> None:
     tiles = {tile.provider.slug: tile for tile in admin.get("/connections/new/").context["tiles"]}
     assert tiles["vercel"].logo_url.endswith("#vercel")
-    assert (tiles["launchdarkly"].logo_url, tiles["launchdarkly"].monogram) == ("", "LD")
+    assert (tiles["launchdarkly"].logo_url, tiles["launchdarkly"].category.icon) == ("", "flag")
 
 
 def test_getting_started_searches_all_providers(admin: Client) -> None:
