@@ -8,3 +8,9 @@ if (!("commandForElement" in HTMLButtonElement.prototype)) {
     if (button.getAttribute("command") === "close") dialog.close();
   });
 }
+
+// The server renders a rejected form in an open dialog, which HTML alone cannot make modal.
+for (const dialog of document.querySelectorAll("dialog.dialog[open]:not(:modal)")) {
+  dialog.open = false;
+  dialog.showModal();
+}
