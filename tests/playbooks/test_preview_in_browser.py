@@ -31,7 +31,7 @@ def test_preview_updates_while_typing_and_publish_creates_revision(browser, base
     assert page.evaluate("document.documentElement.scrollWidth") <= VIEWPORT_SIZES["phone"][0]
     page.get_by_label("Change description").fill("Only one kind of link.")
     page.get_by_role("button", name="Publish revision 2").click()
-    expect(page.get_by_text("Revision 2 published")).to_be_visible()
+    expect(page.get_by_text("Revision 2 of Portal release rollback is published")).to_be_visible()
     assert Playbook.objects.get().published.number == 2
 
 
@@ -57,7 +57,7 @@ def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
     page.get_by_role("button", name="Publish revision 2").click()
     page.get_by_label("Change description").fill("The cache may wait.")
     page.get_by_role("button", name="Publish revision 2").click()
-    expect(page.get_by_text("Revision 2 published")).to_be_visible()
+    expect(page.get_by_text("Revision 2 of Portal release rollback is published")).to_be_visible()
     page.goto(f"{PLAYBOOK_URL}/revisions/1/")
     page.get_by_role("button", name="Restore revision 1").click()
     assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK

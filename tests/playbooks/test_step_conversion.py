@@ -68,7 +68,7 @@ def post(client: Client, playbook: Playbook, path: str, **data: Any) -> Any:
 
 def test_offer_converts_in_place_and_keeps_safeguards_and_comments(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    assert compact_html(client.get(f"{STEPS_URL}/1/")).count('value="offer:hosting.rollback"') == 2  # list and form
+    assert compact_html(client.get(f"{STEPS_URL}/1/")).count('value="offer:hosting.rollback"') == 1
     response = post(client, playbook, "1/conversion", action="offer:hosting.rollback")
     assert response.headers["Location"] == f"{STEPS_URL}/1/"
     (original, *others), (action, *new_others) = parse(PLAYBOOK).steps, parse(get_text(playbook)).steps

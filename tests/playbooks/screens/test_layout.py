@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from apps.playbooks import lifecycle
+from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.models import Playbook
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
@@ -45,8 +46,8 @@ def test_save_stays_in_view_and_enter_saves(browser, base_url, mavericks, rae):
 
 
 def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, mavericks, rae):
-    name = "W" * 200
-    steps = "".join(f"  - {{name: {name[:198]}{number}, manual: {name}}}\n" for number in range(60))
+    name = "W" * MAX_NAME_LENGTH
+    steps = "".join(f"  - {{name: {name[:-2]}{number}, manual: {name}}}\n" for number in range(60))
     lifecycle.create_draft(mavericks, by=rae, content=f"version: 1\nslug: shop\nname: {name}\nsteps:\n{steps}")
     page = sign_in(browser, base_url, rae)
     for path in ("", "shop/", "shop/revisions/1/", "shop/draft/steps/60/conversion/", "shop/draft/steps/60/"):
