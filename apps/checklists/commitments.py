@@ -78,7 +78,7 @@ def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
 
 
 def _get_item_url(item: Item) -> str:
-    return f"{item.checklist.incident.get_absolute_url()}#item-{item.pk}"
+    return f"{item.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}"
 
 
 def _format_assignee_and_incident(item: Item) -> str:

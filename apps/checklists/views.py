@@ -7,6 +7,7 @@ from uuid import UUID
 from django import forms
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
@@ -18,7 +19,6 @@ from apps.checklists.models import Item
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
 from apps.core.exceptions import NotFoundError
-from apps.incidents.page.situation import build_header_context
 
 RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Reopen"))
 
@@ -62,6 +62,9 @@ def check_off_item(request: Request) -> HttpResponse:
     lifecycle.set_item_result(item, by=request.person, result=result)
     if request.headers.get("HX-Request"):
         return HttpResponse(status=204)  # the live event stream updates the page
+    if request.GET.get("from") == "follow-ups":
+        url = reverse("incidents:follow_ups", args=[item.checklist.incident_id])
+        return redirect(f"{url}#item-{item.pk}")
     return _redirect_to_incident(item)
 
 
@@ -96,9 +99,8 @@ def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> d
         "incident": incident,
         "form": form,
         "may_check_off": may_check_off(request.person, item),
-        "strip": build_header_context(incident),  # the incident header
     }
 
 
 def _redirect_to_incident(item: Item) -> HttpResponse:
-    return redirect(f"{item.checklist.incident.get_absolute_url()}#item-{item.pk}")
+    return redirect(f"{item.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}")

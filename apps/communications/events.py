@@ -1,6 +1,6 @@
 """Audit event kinds for communications. An update's event is visible to the update's audience."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from apps.timeline.event_kinds import EventDetails, register_event_kind
 
@@ -79,4 +79,3 @@ class UpdateDeadlineDetails(EventDetails):
     """The details of `UPDATE_DEADLINE_SET`."""
 
     due_at: str  # ISO 8601
-    due_text: str = field(metadata={"key": "promised"})

@@ -141,7 +141,9 @@ def _iter_pages(overview: Overview, person: Person) -> Iterator[Task]:
     for incident in incidents:
         if incident.pk in paged_ids:
             subject = f"{incident.reference} {incident.title}"
-            yield Task("urgent", "Page not acknowledged", subject, f"{incident.get_absolute_url()}#pages", "View page")
+            yield Task(
+                "urgent", "Page not acknowledged", subject, f"{incident.get_absolute_url()}#warnings", "View page"
+            )
 
 
 def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:

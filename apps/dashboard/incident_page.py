@@ -1,69 +1,130 @@
-"""Context for an incident's page: summary, rollbacks, follow-ups and timeline. Shared by page and stream."""
+"""Template context for the incident page: its shared fragments, the viewer's own fragments, and its tabs."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from dataclasses import dataclass
+from functools import cached_property
+from zlib import crc32
 
+from django.db.models import Max, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.visibility import filter_by_visibility
 from apps.checklists.models import Checklist
-from apps.communications.paging.status import list_unacknowledged
-from apps.dashboard.situation import build_situation
+from apps.communications.models import Update
+from apps.communications.permissions import may_post_update, may_write_update
+from apps.communications.updates.approval import get_pending
+from apps.communications.updates.posting import get_updates
+from apps.dashboard import feed
+from apps.dashboard.incident_warnings import load_warnings
+from apps.dashboard.situation import Situation
+from apps.detection.models import Alert
 from apps.incidents import scope
-from apps.incidents.commitments import list_open_follow_ups
+from apps.incidents.commitments import FollowUp, list_follow_ups
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header
-from apps.incidents.page.timeline import get_latest_entries
-from apps.incidents.streams import INTERNAL
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.incidents.page.related import get_related_info
+from apps.incidents.page.timeline import Entry
+from apps.incidents.permissions import may_lead
+
+LAZY_TABS = ("updates", "alerts", "follow-ups")
+MAX_TAB_ROWS = 50
 
 
-def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, object]:
-    """Return the template context for the fragments of an incident's page."""
-    runs = _list_runs(incident)
-    audience = INTERNAL + incident.visibility_key  # internal viewers who may see the same parts of the incident
-    entries, has_earlier = get_latest_entries(
-        incident.pk,
-        audience,
-        oldest_first=oldest_first,
-        group_members=[run for run in runs if run.group_id],
-    )
-    situation = build_situation(incident, person)
-    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
-    visible_checklists = Checklist.objects.filter(incident_filter, scope.build_run_filter(incident, "rollback_id"))
-    checklists = list(visible_checklists.prefetch_related("items__completions__person"))
-    # Follow-ups that are checklist items are shown and counted with their checklist.
-    follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]
-    open_item_count = sum(item.state == "open" for checklist in checklists for item in checklist.items.all())
+@dataclass(frozen=True)
+class TabContent:
+    """The contents of the tabs after Timeline. Each is queried on first use."""
+
+    incident: Incident
+
+    @cached_property
+    def updates(self) -> list[Update]:
+        return list(get_updates(self.incident).select_related("author")[:MAX_TAB_ROWS])
+
+    @cached_property
+    def pending_update_count(self) -> int:
+        return get_pending(self.incident).count()
+
+    @cached_property
+    def alerts(self) -> list[Alert]:
+        """The latest alerts. Postgres sorts those that are still firing first, because their end is null."""
+        alerts = self._get_alerts().select_related("connection", "environment__service")
+        return list(alerts.order_by("-ended_at", "-received_at")[:MAX_TAB_ROWS])
+
+    @cached_property
+    def alert_count(self) -> int:
+        return self._get_alerts().count()
+
+    @cached_property
+    def checklists(self) -> list[Checklist]:
+        incident_filter = build_incident_filter(self.incident.pk, visibility=self.incident.viewer_visibility)
+        checklists = Checklist.objects.filter(incident_filter, scope.build_run_filter(self.incident, "rollback_id"))
+        return list(checklists.prefetch_related("items__completions__person"))
+
+    @cached_property
+    def follow_ups(self) -> list[FollowUp]:
+        """The follow-ups that are not on a checklist."""
+        return [follow_up for follow_up in list_follow_ups(self.incident) if not follow_up.is_checklist_item]
+
+    @property
+    def open_follow_up_count(self) -> int:
+        """The number of open follow-ups, including checklist items."""
+        open_item_count = sum(item.state == "open" for checklist in self.checklists for item in checklist.items.all())
+        return open_item_count + sum(follow_up.completed_at is None for follow_up in self.follow_ups)
+
+    def _get_alerts(self) -> QuerySet[Alert]:
+        visibility = self.incident.viewer_visibility
+        alerts = Alert.objects.filter(build_incident_filter(self.incident.pk, visibility=visibility))
+        return filter_by_visibility(alerts, visibility)
+
+
+def build_stream_context(incident: Incident, *, oldest_first: bool) -> dict[str, object]:
+    """Return the context of the fragments that all viewers with the same visibility share."""
+    situation = Situation(incident)
+    events = feed.get_events(situation)
+    latest_feed = feed.build_feed(situation, events)
     return {
-        "situation": situation,
-        "strip": build_header(incident, "incident", recovered_at=situation.recovered_at),
         "incident": incident,
-        "paging_statuses": list_unacknowledged(incident),
-        "rollbacks": list(_group_runs(runs).items()),
-        "checklists": checklists,
-        "follow_ups": follow_ups,
-        "open_follow_up_count": len(follow_ups) + open_item_count,
-        "entries": entries,
-        "has_earlier": has_earlier,
+        "feed": latest_feed,
         "oldest_first": oldest_first,
+        "latest_seq": events.aggregate(latest=Max("seq"))["latest"],
+        "state_digest": _get_state_digest(situation, latest_feed),
+    }
+
+
+def build_tab_context(situation: Situation, person: Person) -> dict[str, object]:
+    """Return the context of the tabs after Timeline."""
+    incident = situation.incident
+    return {
+        "incident": incident,
+        "situation": situation,
+        "tabs": TabContent(incident),
+        "may_lead": may_lead(person, incident),
+        "may_post_update": may_post_update(person, incident),
         "now": timezone.now(),
     }
 
 
-def _group_runs(newest_first: list[Rollback]) -> dict[RollbackGroup | Rollback, list[Rollback]]:
-    """Group the runs of each coordinated rollback, oldest run first. A standalone run forms its own group."""
-    runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
-    for run in newest_first:
-        runs_by_rollback[run.group_or_self].insert(0, run)
-    return runs_by_rollback
+def build_viewer_context(situation: Situation, person: Person, *, include_details: bool) -> dict[str, object]:
+    """Return the context of the actions, the first panel, the banner, the tabs and the side panel.
+
+    `include_details` adds the tabs' counts, contacts and dependencies, which the browser requests after the page loads.
+    """
+    return {
+        **build_tab_context(situation, person),
+        "warnings": load_warnings(situation, person),
+        "may_write_update": may_write_update(person, situation.incident),
+        "include_details": include_details,
+        "related_info": get_related_info(situation.incident, person) if include_details else None,
+    }
 
 
-def _list_runs(incident: Incident) -> list[Rollback]:
-    """Return the visible runs of the incident and of its duplicates, newest first."""
-    runs = scope.get_runs_with_duplicates(incident)
-    runs = runs.select_related("approval_request", "requester", "environment__service", "group__joint_approval")
-    return list(runs.prefetch_related("stages").order_by("-proposed_at"))
+def _get_state_digest(situation: Situation, latest_feed: feed.Feed) -> str:
+    """Return a checksum that changes when viewers must reload their own fragments. Notes and steps do not change it."""
+    changes = [row for row in latest_feed.rows if not (isinstance(row, Entry) and row.source_note)]
+    latest_change_seq = max((row.seq for row in changes), default=0)
+    states = [rollback.state for rollback in situation.rollbacks]
+    run_states = [run.state for run in situation.runs]
+    summary = f"{latest_change_seq} {situation.incident.state} {states} {run_states}"
+    return f"{crc32(summary.encode()):x}"

@@ -56,9 +56,9 @@ def _render_incident(key: str, audience: str, *, oldest_first: bool) -> str:
     if visible_incident.merged_into_id:
         notice = {
             "incident": visible_incident,
-            "target": f"situation-{key}",  # the ID of the page element that the notice replaces
+            "target": "decision",  # the ID of the page element that the notice replaces
             "url": visible_incident.get_absolute_url(),
         }
         return render_to_string("incidents/_merged.html", notice)
-    context = incident_page.build_context(visible_incident, oldest_first=oldest_first)
-    return render_to_string("incidents/_incident_partials.html", {**context, "is_streamed": True})
+    context = incident_page.build_stream_context(visible_incident, oldest_first=oldest_first)
+    return render_to_string("incidents/_incident_partials.html", context)

@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
-from apps.deployments.targets.candidates import Target, explain_no_target, list_targets
+from apps.deployments.targets.candidates import Target, explain_no_target, list_targets, select_default
 from apps.incidents.environment_status import get_overall_health, list_statuses
 from apps.incidents.health import Health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep
 from apps.incidents.states import IncidentState
-from apps.rollbacks import incident_progress
 
 
-def get_next_step(incident: Incident, person: Person | None, rollback_target: Target | None) -> NextStep:
-    """Return the next step for a person, or for all internal viewers if `person` is None."""
-    return incident_progress.get_next_step(incident, person) or _get_default_step(incident, person, rollback_target)
-
-
-def _get_default_step(incident: Incident, person: Person | None, rollback_target: Target | None) -> NextStep:
+def get_default_step(incident: Incident, person: Person | None) -> NextStep:
     """Return the next step if no existing rollback needs attention: resolve, choose a target or propose a rollback."""
     current_health = get_overall_health(incident)
     if incident.state == IncidentState.RESOLVED:
@@ -31,8 +27,9 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
         return step
     if incident.state == IncidentState.MONITORING and not current_health.breaches:
         return _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, current_health))
+    targets = list_targets(incident.environment, incident.started_at, query_host=False)
+    rollback_target = select_default(targets)
     if rollback_target is None:
-        targets = list_targets(incident.environment, incident.started_at, query_host=False)
         return NextStep(
             "No rollback target",
             f"{explain_no_target(targets)} Mark a release as known good, or roll forward with a fix.",
@@ -48,9 +45,9 @@ def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
     health_text = health.summary or "No health data is available. Verify the service manually"
     return NextStep(
         "Monitor the recovery",
-        f"Rollback complete. {health_text}. Resolve the incident once the service has stayed healthy.",
+        f"{health_text}. Resolve the incident once the service has stayed healthy.",
         state="monitoring",
-        url=f"{incident.get_absolute_url()}#resolve",
+        url=reverse("incidents:resolve", args=[incident.pk]),
         action="Resolve incident",
     )
 
@@ -58,17 +55,21 @@ def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
 def _build_proposal_step(incident: Incident, rollback_target: Target, health: Health) -> NextStep:
     """Suggest a rollback. An incident that is being monitored gets this step only if it is still failing."""
     version = rollback_target.deployment.version
-    status = "known good" if rollback_target.known_good else "unverified"
-    still_failing = incident.state == IncidentState.MONITORING
-    breach_text = f"{health.summary}. " if health.breaches else ""
+    text = f"{health.summary}." if health.breaches else ""
+    if incident.state == IncidentState.MONITORING:
+        text = f"The service is still failing after the last change. {text}"
     return NextStep(
-        "Still failing after the last change" if still_failing else "No rollback in progress",
-        f"{breach_text}{version} is {status}. You can review the plan and approvers before submitting.",
-        state="open",
+        f"Roll back {_format_environment(incident.environment)} to {version}",
+        text,
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
-        action=f"Propose rollback to {version}",
+        action="Roll back",
         icon="undo-2",
+        target=rollback_target,
     )
+
+
+def _format_environment(environment: Environment) -> str:
+    return f"{environment.service.name} {environment.name}"
 
 
 def _get_remaining_environment_step(incident: Incident, person: Person | None, health: Health) -> NextStep | None:
@@ -80,7 +81,7 @@ def _get_remaining_environment_step(incident: Incident, person: Person | None, h
     is_healthy = not health.breaches  # no metric exceeds its threshold
     if is_healthy and all(status.affected.recovered_at for status in statuses):
         text = "Every affected environment is marked as recovered."
-        url = f"{incident.get_absolute_url()}#resolve"
+        url = reverse("incidents:resolve", args=[incident.pk])
         step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
         return _restrict_to_permitted(person, DECLARE, incident, step)
 
@@ -95,9 +96,9 @@ def _get_remaining_environment_step(incident: Incident, person: Person | None, h
     if len(proposable) > 1:
         return NextStep(
             title,
-            "Roll them back under one approval, in parallel or in stages. You choose the order and targets next.",
+            "Roll them back under one approval, in parallel or in stages.",
             url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
-            action=f"Propose rollback of {len(proposable)} environments",
+            action=f"Roll back {len(proposable)} environments",
             icon="undo-2",
         )
     if not is_partly_mitigated:
@@ -105,9 +106,9 @@ def _get_remaining_environment_step(incident: Incident, person: Person | None, h
     next_environment = remaining[0]
     step = NextStep(
         title,
-        f"{next_environment} has not been rolled back. Propose a rollback, or mark it as recovered.",
+        f"Roll back {_format_environment(next_environment)}, or mark it as recovered.",
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={next_environment.pk}",
-        action=f"Propose rollback of {next_environment}",
+        action=f"Roll back {_format_environment(next_environment)}",
         icon="undo-2",
     )
     return _restrict_to_permitted(person, PROPOSE, next_environment, step)
@@ -117,7 +118,8 @@ def _get_resolved_step(incident: Incident, person: Person | None, current_health
     """Report the service's current health, because resolving an incident does not repair anything."""
     if not current_health.breaches:
         text = f"{current_health.summary}." if current_health.summary else "No health data is available."
-        return NextStep("Resolved", text, state="resolved")
+        url = reverse("postmortems:postmortem", args=[incident.pk])
+        return NextStep("Resolved", text, state="resolved", url=url, action="Open post-mortem")
     declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
     step = NextStep(
         "Resolved, but currently failing",
@@ -138,6 +140,4 @@ def _restrict_to_permitted(
     permission = may(person, permission_code, target)
     if permission:
         return step
-    return NextStep(
-        step.title, step.text, state=step.state, of=step.of, waiting_reason=permission.reason, until=step.until
-    )
+    return replace(step, url="", action="", waiting_reason=permission.reason)

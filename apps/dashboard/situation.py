@@ -1,124 +1,166 @@
-"""An incident at a glance: what is broken, since when, the suspect release, the rollback target and the next step."""
+"""An incident at a glance: what is broken, the suspect release, its rollbacks and the next decision."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
+from functools import cached_property
 
+from django.db.models import Count, Max, Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.requests.acknowledgements import list_person_names
-from apps.communications.updates.posting import get_stakeholder_reminder
-from apps.dashboard.next_step import get_next_step
+from apps.communications.updates.posting import get_updates
+from apps.dashboard.next_step import get_default_step
+from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import ReleaseWindow
-from apps.deployments.targets.candidates import Suspect, Target
+from apps.deployments.targets.candidates import Suspect
+from apps.incidents import scope
 from apps.incidents.affected import AffectedNames, get_affected_names
-from apps.incidents.commitments import get_acknowledgements
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
-from apps.incidents.health import Health, format_percent
+from apps.incidents.health import Health
 from apps.incidents.models import Incident
-from apps.incidents.next_step import NextStep, RecoveryForecast, Reminder
-from apps.incidents.page.situation import find_rollback_target, get_recovered_at, get_recovery_deadline, rank_suspects
-from apps.rollbacks.incident_progress import get_forecast
+from apps.incidents.next_step import NextStep
+from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline, rank_suspects
+from apps.rollbacks import incident_progress
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.chart import ChartData, build_chart
+from apps.rollbacks.states import RollbackState
+from apps.timeline.models import Visibility
+
+
+@dataclass(frozen=True)
+class EnvironmentRow:
+    """An affected environment with its measured health."""
+
+    status: EnvironmentStatus
+    health: Health
+
+
+@dataclass(frozen=True)
+class RecoveryTime:
+    """Progress against the recovery time objective (RTO). `stopped_at` is the recovery or the resolution, if any."""
+
+    objective: timedelta
+    deadline: datetime
+    stopped_at: datetime | None
+
+    @property
+    def is_exceeded(self) -> bool:
+        return (self.stopped_at or timezone.now()) > self.deadline
+
+
+@dataclass(frozen=True)
+class UpdateSummary:
+    """The number of status updates, and when each external audience last received one."""
+
+    count: int
+    stakeholders_updated_at: datetime | None
+    public_updated_at: datetime | None
 
 
 @dataclass(frozen=True)
 class Situation:
-    """The contents of the situation card.
-
-    `suspects` are ranked, most likely first. `unacknowledged_names` are the people whose acknowledgement is pending.
-    """
+    """The facts about an incident that was loaded with `with_related()`. Each is queried on first use."""
 
     incident: Incident
-    suspects: list[Suspect]
-    rollback_target: Target | None
-    chart: ChartData
-    next: NextStep
-    forecast: RecoveryForecast
-    unacknowledged_names: list[str]
-    reminders: list[Reminder]
-    affected: AffectedNames
-    window: ReleaseWindow | None  # the suspect's release window
-    recovered_at: datetime | None = None  # measured as healthy since then
-    environments: Sequence[tuple[EnvironmentStatus, Health]] = ()  # only if there are several
+    person: Person | None = None
 
-    @property
+    @cached_property
+    def related_rows(self) -> RelatedRows:
+        return find_related_rows(self.incident)
+
+    @cached_property
     def suspect(self) -> Suspect | None:
-        """The most likely suspect."""
-        return self.suspects[0] if self.suspects else None
+        """The release that most likely caused the incident."""
+        suspects = rank_suspects(self.incident)
+        return suspects[0] if suspects else None
+
+    @cached_property
+    def release_window(self) -> ReleaseWindow | None:
+        """The window in which the suspect was deployed."""
+        return find_window(self.suspect.deployment) if self.suspect else None
+
+    @cached_property
+    def chart(self) -> ChartData:
+        return build_chart(self.incident, self.suspect.deployment if self.suspect else None)
+
+    @cached_property
+    def runs(self) -> list[Rollback]:
+        """The visible runs of the incident and of its duplicates, newest first."""
+        if not self.related_rows.has_runs:
+            return []
+        runs = scope.get_runs_with_duplicates(self.incident)
+        runs = runs.select_related("approval_request", "target", "environment__service", "group__joint_approval")
+        return list(runs.prefetch_related("stages").order_by("-proposed_at"))
 
     @property
-    def recovery_deadline(self) -> datetime:
-        """When the recovery time objective (RTO) expires."""
-        return get_recovery_deadline(self.incident)
+    def rollbacks(self) -> list[RollbackGroup | Rollback]:
+        """The standalone and the coordinated rollbacks, newest first."""
+        return list(dict.fromkeys(run.group_or_self for run in self.runs))
 
     @property
-    def elapsed_until(self) -> datetime:
-        """The end of the elapsed part of the time bar: now, or when the clock stopped, capped at the deadline."""
-        return min(self.clock_stopped_at or self.chart.now, self.recovery_deadline)
+    def completed_run(self) -> Rollback | None:
+        """The latest successful rollback of the primary environment."""
+        for run in self.runs:
+            is_completed = run.kind == "rollback" and run.state == RollbackState.SUCCEEDED
+            if is_completed and run.environment_id == self.incident.environment_id:
+                return run
+        return None
+
+    @cached_property
+    def current_run(self) -> Rollback | None:
+        """A run of the rollback that is pending or in progress, or that ended without mitigating the incident."""
+        run = incident_progress.get_latest_run(self.incident, related="group") if self.runs else None
+        if run is None:
+            return None
+        rollback = run.group_or_self
+        if rollback.finished_at is None:
+            return run
+        has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
+        if has_ended_early and rollback.approved_at and not self.incident.resolved_at:
+            return run
+        return None
+
+    @cached_property
+    def next(self) -> NextStep:
+        """The recommended next step for `person`."""
+        rollback_step = incident_progress.get_next_step(self.incident, self.person) if self.runs else None
+        return rollback_step or get_default_step(self.incident, self.person)
 
     @property
-    def clock_stopped_at(self) -> datetime | None:
-        """When the service recovered or the incident was resolved, or None."""
-        return self.recovered_at or self.incident.resolved_at
+    def decision_key(self) -> str:
+        """Identifies the first panel. It is constant for a rollback, whose panel updates itself."""
+        return str(self.current_run.group_or_self.pk) if self.current_run else self.next.digest
 
-    @property
-    def elapsed_label(self) -> str:
-        """The caption for the end of the incident's elapsed time."""
-        if self.recovered_at:
-            return "recovered"
-        return "resolved" if self.incident.resolved_at else "now"
+    @cached_property
+    def recovery_time(self) -> RecoveryTime:
+        return RecoveryTime(
+            objective=timedelta(minutes=self.incident.service.rto_minutes),
+            deadline=get_recovery_deadline(self.incident),
+            stopped_at=self.incident.resolved_at or get_recovered_at(self.incident),
+        )
 
-    @property
-    def is_past_deadline(self) -> bool:
-        """True if the RTO was exceeded."""
-        return (self.clock_stopped_at or self.chart.now) > self.recovery_deadline
+    @cached_property
+    def affected(self) -> AffectedNames:
+        return get_affected_names(self.incident)
 
-    @property
-    def is_counting_down(self) -> bool:
-        """True while the RTO countdown is running."""
-        return self.clock_stopped_at is None and not self.is_past_deadline
+    @cached_property
+    def environments(self) -> list[EnvironmentRow]:
+        """The affected environments, if there are several."""
+        if not self.incident.additional_environments:
+            return []
+        statuses = list_statuses(self.incident)
+        healths = list_health(self.incident)
+        return [EnvironmentRow(status, entry.health) for status, entry in zip(statuses, healths, strict=True)]
 
-    @property
-    def error_rate_text(self) -> str:
-        """The chart's current error rate as a sentence. Empty below the threshold."""
-        percent = self.chart.readings.error_percent
-        return f"{format_percent(percent)} of requests are failing" if percent and self.chart.is_failing else ""
-
-
-def build_situation(incident: Incident, person: Person | None = None, now: datetime | None = None) -> Situation:
-    """Build the status summary of an incident loaded with `with_related()`, with the next step for `person`.
-
-    The suspects are the deployments that may have caused the incident, most likely first.
-    """
-    now = now or timezone.now()
-    suspects = rank_suspects(incident)
-    suspect = suspects[0].deployment if suspects else None
-    rollback_target = find_rollback_target(incident)
-    return Situation(
-        incident=incident,
-        suspects=suspects,
-        rollback_target=rollback_target,
-        chart=build_chart(incident, suspect, now),
-        next=get_next_step(incident, person, rollback_target),
-        forecast=get_forecast(incident) or RecoveryForecast(),
-        unacknowledged_names=list_person_names(get_acknowledgements(incident).filter(acknowledged_at=None)),
-        reminders=_list_reminders(incident),
-        affected=get_affected_names(incident),
-        window=find_window(suspect),
-        recovered_at=get_recovered_at(incident),
-        environments=_list_environments(incident) if incident.additional_environments else (),
-    )
-
-
-def _list_environments(incident: Incident) -> list[tuple[EnvironmentStatus, Health]]:
-    return list(zip(list_statuses(incident), (health for _, health in list_health(incident)), strict=True))
-
-
-def _list_reminders(incident: Incident) -> list[Reminder]:
-    reminder = None if incident.resolved_at else get_stakeholder_reminder(incident)
-    return [reminder] if reminder else []
+    @cached_property
+    def updates(self) -> UpdateSummary:
+        totals = get_updates(self.incident).aggregate(
+            count=Count("pk"),
+            stakeholders_updated_at=Max("created_at", filter=~Q(audience=Visibility.INTERNAL)),
+            public_updated_at=Max("created_at", filter=Q(audience=Visibility.PUBLIC)),
+        )
+        return UpdateSummary(**totals)

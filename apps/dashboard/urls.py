@@ -15,7 +15,9 @@ urlpatterns = [
     path("incidents/<uuid:pk>/", views.incident_detail, name="incident"),
     path("incidents/<uuid:pk>/stream/", views.incident_stream, name="stream"),
     path("incidents/<uuid:pk>/now/", views.incident_poll, name="poll"),
-    path("incidents/<uuid:pk>/next/", views.next_step_fragment, name="next_step"),
+    path("incidents/<uuid:pk>/next/", views.viewer_fragments, name="next_step"),
     path("incidents/<uuid:pk>/chart/", views.chart_fragment, name="chart"),
+    path("incidents/<uuid:pk>/tab/", views.tab_fragment, name="tab"),
+    path("incidents/<uuid:pk>/follow-ups/", views.follow_up_list, name="follow_ups"),
     *incident_urls.urlpatterns,
 ]

@@ -10,29 +10,22 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
+from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
 from apps.core.local_times import show_dst_notes
-from apps.dashboard import incident_page, overview
-from apps.dashboard.situation import build_situation
+from apps.dashboard import feed, incident_page, overview
+from apps.dashboard.situation import Situation
 from apps.deployments.permissions import may_propose_somewhere
 from apps.getting_started.stages import get_setup_hint
 from apps.incidents import lifecycle, scope, streams
+from apps.incidents.commitments import list_open_follow_ups
 from apps.incidents.models import Incident
-from apps.incidents.page.related import get_related_info
-from apps.incidents.permissions import can_see_internal, may_declare, may_lead
+from apps.incidents.permissions import can_see_internal, may_declare
 from apps.incidents.scope_changes import ImpactChange
-from apps.incidents.views.forms import (
-    AffectedForm,
-    CauseForm,
-    CommanderForm,
-    DeclareForm,
-    ReopenForm,
-    ResolveForm,
-    SeverityForm,
-)
+from apps.incidents.views.forms import DeclareForm
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
 from apps.rollbacks.advice.triage_form import get_declaration_context
 from apps.timeline.live import stream
@@ -148,19 +141,17 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
         return redirect(incident.status_url)
     incident = scope.for_viewer(incident, get_internal_visibility(request.person))
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
-    oldest_first = request.GET.get("order") == "oldest"
-    context = incident_page.build_context(incident, request.person, oldest_first=oldest_first)
-    extra_context = {
-        "related_info": get_related_info(incident, request.person),
-        "may_lead": may_lead(request.person, incident),
-        "severity_form": SeverityForm(incident=incident, person=request.person),
-        "affected_form": AffectedForm(incident=incident, auto_id="affected_%s"),
-        "cause_form": CauseForm(incident=incident, person=request.person),
-        "command_form": CommanderForm(incident=incident, person=request.person),
-        "resolve_form": ResolveForm(auto_id="resolve_%s"),
-        "reopen_form": ReopenForm(auto_id="reopen_%s"),
+    situation = Situation(incident, request.person)
+    context = {
+        **incident_page.build_viewer_context(situation, request.person, include_details="details" in request.GET),
+        "feed": feed.build_feed(situation, feed.get_events(situation)),
+        "oldest_first": request.GET.get("order") == "oldest",
+        "lazy_tabs": incident_page.LAZY_TABS,
+        "tab": _get_tab(request),
+        "advice_query": DeclarationTriageForm(request.GET).build_query(),
+        "cursor": cursor,
     }
-    return render(request, "incidents/incident.html", {**context, **extra_context, "cursor": cursor})
+    return render(request, "incidents/incident.html", context)
 
 
 @require_GET
@@ -176,21 +167,47 @@ def incident_poll(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_GET
-def next_step_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """Render the next step, personalised for the viewer."""
-    situation = build_situation(get_internal_incident(request, pk), request.person)
-    return render(request, "incidents/_next.html", {"next_step": situation.next})
+def viewer_fragments(request: Request, pk: UUID) -> HttpResponse:
+    """Render the fragments that depend on the viewer. The first panel is omitted if `?decision=` is still its key."""
+    incident = get_internal_incident(request, pk, allow_merged=True)
+    if incident.merged_into_id:
+        return HttpResponse(status=204)  # the stream announces the merge
+    situation = Situation(incident, request.person)
+    context = incident_page.build_viewer_context(situation, request.person, include_details=True)
+    context["has_new_decision"] = request.GET.get("decision") != situation.decision_key
+    return render(request, "incidents/_viewer_partials.html", context)
 
 
 @require_GET
 def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """Render the chart with its readings and the elapsed time."""
-    current_situation = build_situation(get_internal_incident(request, pk))
-    return render(
-        request,
-        "incidents/_chart_partials.html",
-        {"situation": current_situation, "incident": current_situation.incident},
-    )
+    """Render the chart, and the other fragments that change with each reading."""
+    incident = get_internal_incident(request, pk, allow_merged=True)
+    if incident.merged_into_id:
+        return HttpResponse(status=204)
+    return render(request, "incidents/_chart_partials.html", {"situation": Situation(incident), "incident": incident})
+
+
+@require_GET
+def tab_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """Render the contents of the tab named by `?tab=`."""
+    situation = Situation(get_internal_incident(request, pk))
+    context = incident_page.build_tab_context(situation, request.person)
+    return render(request, "incidents/_tab.html", {**context, "tab": _get_tab(request)})
+
+
+@require_GET
+def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
+    """List an incident's follow-ups, with the actions that export its evidence and close it."""
+    incident = get_internal_incident(request, pk)
+    context = incident_page.build_tab_context(Situation(incident), request.person)
+    context["needs_closing_reason"] = bool(list_open_follow_ups(incident))
+    context["may_read_audit_log"] = may_read_audit_log(request)
+    return render(request, "incidents/follow_ups.html", context)
+
+
+def _get_tab(request: Request) -> str:
+    tab = request.GET.get("tab", "")
+    return tab if tab in incident_page.LAZY_TABS else "timeline"
 
 
 def _get_topic_name(request: Request) -> str:

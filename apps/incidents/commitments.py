@@ -13,6 +13,7 @@ from zlib import crc32
 
 from django.db.models import QuerySet
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
@@ -38,9 +39,10 @@ class FollowUp:
         """A synthetic id, used as the pagination cursor."""
         return f"{crc32(f'{self.title}{self.due_at}'.encode()):x}"
 
-    def is_late(self, now: datetime) -> bool:
-        """Return True if it is overdue or was completed after its deadline."""
-        return self.due_at is not None and (self.completed_at or now) > self.due_at
+    @property
+    def is_late(self) -> bool:
+        """Whether it is overdue or was completed after its deadline."""
+        return self.due_at is not None and (self.completed_at or timezone.now()) > self.due_at
 
 
 _follow_up_sources: list[Callable[[Incident], Iterable[FollowUp]]] = []

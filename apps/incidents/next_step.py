@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from zlib import crc32
 
 from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
 from apps.core.hooks import RequiredHook
+from apps.deployments.targets.candidates import Target
 from apps.incidents.models import Incident
 
 
@@ -16,8 +17,7 @@ from apps.incidents.models import Incident
 class NextStep:
     """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
 
-    Without a button, `waiting_reason` explains who or what it is waiting for. `until` is a deadline, captioned by
-    `deadline_label`.
+    Without a button, `waiting_reason` explains who or what it is waiting for. `until` is a deadline.
     """
 
     title: str
@@ -29,12 +29,15 @@ class NextStep:
     icon: str = ""
     waiting_reason: str = ""
     until: datetime | None = None
-    deadline_label: str = "left, until"
+    target: Target | None = field(default=None, repr=False)  # of the suggested rollback
 
     @property
     def digest(self) -> str:
-        """A checksum of the step. Each viewer's personalised step is refetched only when it changes."""
-        return f"{crc32(repr(self).encode()):x}"
+        """A checksum of the step. The incident page replaces its first panel only when it changes."""
+        summary = repr(self)
+        if self.target:  # its age changes constantly
+            summary += f"{self.target.state} {self.target.eligibility.status} {self.target.staleness}"
+        return f"{crc32(summary.encode()):x}"
 
 
 @dataclass(frozen=True)
@@ -45,15 +48,6 @@ class RecoveryForecast:
     target_at: datetime | None = None
     marks: tuple[Mapping[str, object], ...] = ()
     sentence: str = ""
-
-
-@dataclass(frozen=True)
-class Reminder:
-    """Something that is easily forgotten during an outage: a sentence and a button for it."""
-
-    text: str
-    url: str
-    action: str
 
 
 @dataclass(frozen=True)

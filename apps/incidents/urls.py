@@ -46,7 +46,6 @@ urlpatterns = [
     path("incidents/<uuid:pk>/correction/", corrections.edit_incident, name="edit"),
     path("incidents/<uuid:pk>/merge/", merging.merge_incident, name="merge"),
     path("incidents/<uuid:pk>/reopening/", corrections.reopen_incident, name="reopen"),
-    path("incidents/<uuid:pk>/follow-ups/", closing.follow_up_list, name="follow_ups"),
     path("incidents/<uuid:pk>/closure/", closing.close_incident, name="close"),
     path("incidents/<uuid:pk>/resolution/", incidents.resolve_incident, name="resolve"),
 ]

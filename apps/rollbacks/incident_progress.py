@@ -41,7 +41,7 @@ from apps.rollbacks.step_requests import get_open_requests
 
 def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     """Return what the incident's latest rollback needs next, from `person`'s point of view, or None."""
-    rollback = _get_latest_run(incident, related="approval_request__requester")
+    rollback = get_latest_run(incident, related="approval_request__requester")
     if rollback is None:
         return None
     if rollback.group_id:
@@ -164,7 +164,7 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
 
 def get_forecast(incident: Incident) -> RecoveryForecast | None:
     """Forecast when the latest rollback will have restored the service."""
-    rollback = _get_latest_run(incident, related="revision")
+    rollback = get_latest_run(incident, related="revision")
     if rollback is None:
         return None
     if rollback.group_id:
@@ -190,7 +190,7 @@ def get_forecast(incident: Incident) -> RecoveryForecast | None:
     return RecoveryForecast(recovery_at, get_recovery_target_at(rollback), (timeline_mark,), duration_note)
 
 
-def _get_latest_run(incident: Incident, *, related: str) -> Rollback | None:
+def get_latest_run(incident: Incident, *, related: str) -> Rollback | None:
     """Return the latest visible run, preferring an unfinished one. A roll-forward counts only while unfinished."""
     is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
     runs = scope.get_runs_with_duplicates(incident)

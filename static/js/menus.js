@@ -8,6 +8,13 @@
   document.addEventListener("click", (event) => {
     for (const menu of getOpenMenus()) if (!event.composedPath().includes(menu)) menu.open = false;
   });
+  // Choosing an action closes its menu, because the action may not load another page.
+  document.addEventListener("click", ({ target }) => {
+    const menu = target.closest?.("a.menu-item, button.menu-item[form]")?.closest("details.dropdown");
+    if (!menu) return;
+    if (menu.contains(document.activeElement)) menu.querySelector("summary").focus();
+    menu.open = false;
+  });
   // Not every browser opens a <details> element when a link points to its content.
   const openLinkedMenu = () => document.getElementById(location.hash.slice(1))?.closest("details.dropdown")?.setAttribute("open", "");
   addEventListener("hashchange", openLinkedMenu);

@@ -41,7 +41,7 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
     # The step's message announces the next update in 15 minutes.
     assert scenario.incident.next_update_at == run.steps.get(name="Tell the team").finished_at + timedelta(minutes=15)
     (update_title,) = [item.title for item in list_open_follow_ups(scenario.incident) if "update" in item.title]
-    assert update_title.startswith("Next update by")
+    assert update_title == "Post the next update"
 
     scenario.propose(ONLY_HOSTING, target=scenario.bad)  # defines no templates
     assert render_template(scenario.incident, "Summary").text == "We went back to v2.30.4."

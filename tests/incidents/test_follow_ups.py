@@ -39,7 +39,7 @@ def test_next_public_update_fulfils_announced_update(incident, ian):
     post_update(incident, by=ian, audience="public", text="We know more.")
     follow_ups = list_follow_ups(reload_incident(incident))
     assert [follow_up.evidence for follow_up in follow_ups] == ["We know more."]
-    assert not follow_ups[0].is_late(timezone.now())
+    assert not follow_ups[0].is_late
 
 
 def test_resolving_leaves_public_summary_outstanding(incident, ian):

@@ -505,6 +505,7 @@ INCIDENTS = {
     "incidents:poll": INTERNAL_ONLY,
     "incidents:next_step": INTERNAL_ONLY,
     "incidents:chart": INTERNAL_ONLY,
+    "incidents:tab": INTERNAL_ONLY,
     "incidents:timeline": INTERNAL_ONLY,
     "incidents:new": requires(DECLARE, body={"title": "New", "severity": "P1", "environment": "{environment_id}"}),
     "incidents:component_choices": requires(DECLARE),

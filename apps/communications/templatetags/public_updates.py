@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from django import template
 
-from apps.communications.permissions import may_post_update
 from apps.communications.updates import unannounced_incidents
-from apps.communications.updates.posting import get_updates
 from apps.incidents.models import Incident
 
 register = template.Library()
 register.simple_tag(unannounced_incidents.needs_public_decision)
-register.simple_tag(may_post_update)
-register.simple_tag(get_updates)
 
 
 @register.simple_tag

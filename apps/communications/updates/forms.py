@@ -10,7 +10,7 @@ from django.http import QueryDict
 from django.utils.datastructures import MultiValueDict
 
 from apps.accounts.models import Person
-from apps.communications.permissions import may_post_update
+from apps.communications.permissions import may_post_update, may_write_update
 from apps.communications.status_labels import PHASES
 from apps.core.exceptions import PermissionResult
 from apps.incidents.models import Incident
@@ -69,7 +69,11 @@ class ComposerForm(UpdateForm):
     """The fields of a status update and of a note. `audience` selects which of them apply."""
 
     audience = forms.ChoiceField(label="Audience", choices=COMPOSER_AUDIENCE_CHOICES, widget=forms.RadioSelect)
-    text = forms.CharField(label="Message", max_length=4000, widget=forms.Textarea(attrs={"rows": 3}))
+    text = forms.CharField(
+        label="Message",
+        max_length=4000,
+        widget=forms.Textarea(attrs={"rows": 1, "placeholder": "Add a note for responders"}),
+    )
     occurred_at = NoteForm.base_fields["occurred_at"]
 
     def __init__(
@@ -84,7 +88,8 @@ class ComposerForm(UpdateForm):
         super().__init__(data, files, auto_id="composer_%s")
         self.incident = incident
         self.may_add_note = may_lead(person, incident)
-        self.may_post_update = may_post_update(person, incident)
+        self.may_post_update = may_write_update(person, incident)
+        self.may_post_publicly = may_post_update(person, incident)
         if audience not in AUDIENCES:
             # Default to an internal note (the pseudo-audience NOTE), unless the person may only post status updates.
             may_only_post_updates = self.may_post_update and not self.may_add_note
@@ -110,11 +115,6 @@ class ComposerForm(UpdateForm):
     def requested_template(self) -> str | None:
         """The message template to insert, "" to list the templates, or None if the message was submitted."""
         return self.data.get("template")
-
-    @property
-    def has_option_errors(self) -> bool:
-        """True if a field in the collapsed options is invalid."""
-        return any(name in self.errors for name in ("occurred_at", "phase", "channel"))
 
     def clean(self) -> None:
         if not self.is_note:

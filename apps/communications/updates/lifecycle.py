@@ -12,7 +12,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.models import Update
-from apps.communications.permissions import may_post_update
+from apps.communications.permissions import may_write_update
 from apps.communications.updates import approval, fact_check
 from apps.communications.updates.posting import get_next_update_at, lock_incident, publish_update
 from apps.core.exceptions import InvalidInputError
@@ -50,7 +50,7 @@ def post_update(
     """
     lock_rules_shared(incident.organisation_id)
     incident = lock_incident(incident.pk, incident.organisation_id)
-    may_post_update(by, incident).raise_if_denied()
+    may_write_update(by, incident, audience).raise_if_denied()
     fields = {
         "audience": _validate_audience(audience),
         "text": clean_text(text, "text", limit=MAX_TEXT_LENGTH),

@@ -98,7 +98,7 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         else:
             fulfilled_at = incident.resolved_at
             evidence = "Incident resolved" if fulfilled_at else ""
-        title = f"Next update by {deadline.due_text}"
+        title = "Post the next update"
         yield FollowUp(title, owner="", due_at=due_at, completed_at=fulfilled_at, evidence=evidence, url=url)
 
 

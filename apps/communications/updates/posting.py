@@ -18,7 +18,6 @@ from apps.core.exceptions import InvalidInputError
 from apps.incidents.commitments import FollowUp
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.next_step import Reminder
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import get_events_about, record_event
 from apps.timeline.models import Visibility
@@ -149,7 +148,7 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
 def _build_commitment(incident: Incident, update: Update, next_update: Update | None) -> FollowUp:
     """Return the follow-up for `update`'s promise of a next update. Posting one or resolving completes it."""
     due_at = update.next_update_at
-    title = f"Next update by {due_at:%H:%M} UTC"
+    title = "Post the next update"
     owner = update.author.name if update.author else ""
     if next_update:
         url = f"{incident.status_url}#update-{next_update.pk}"
@@ -157,13 +156,6 @@ def _build_commitment(incident: Incident, update: Update, next_update: Update | 
     evidence = "Incident resolved" if incident.resolved_at else ""
     url = f"{incident.get_absolute_url()}#update"
     return FollowUp(title, owner, due_at, completed_at=incident.resolved_at, evidence=evidence, url=url)
-
-
-def get_stakeholder_reminder(incident: Incident) -> Reminder | None:
-    """Return a reminder to inform stakeholders if the incident has no external update yet."""
-    if Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL).exists():
-        return None
-    return Reminder("Stakeholders have not been notified yet.", f"{incident.get_absolute_url()}#update", "Post update")
 
 
 # Each audience also receives the updates for all wider audiences.

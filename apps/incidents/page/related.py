@@ -12,7 +12,6 @@ from apps.accounts.visibility import get_visibility
 from apps.deployments.models import Dependency, Service
 from apps.deployments.service_description import list_dependencies
 from apps.incidents import scope
-from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import Incident
 
 
@@ -29,31 +28,30 @@ class RelatedInfo:
     """The on-call people, dependencies and dependents of an incident that one person can see."""
 
     on_call: list[OnCall]
-    dependencies: list[DependencyStatus]
+    dependencies: list[Dependency]
     dependents: list[Service]
-    merge_suggestions: list[Incident]
-
-    @property
-    def failing_dependencies(self) -> list[DependencyStatus]:
-        """The dependencies that also have an active incident, and may be the cause."""
-        return [status for status in self.dependencies if status.incidents]
 
 
 def get_related_info(incident: Incident, person: Person) -> RelatedInfo:
     """Return the information related to an incident, limited to what `person` can see."""
-    dependencies = list_dependencies(incident.service, person)
-    service_ids = [dependency.internal_service_id for dependency in dependencies if dependency.internal_service_id]
-    incidents_by_service = _get_other_incidents_by_service(incident, person, service_ids) if service_ids else {}
     dependents = Service.objects.visible_to(person).active().filter(dependencies__internal_service=incident.service_id)
     return RelatedInfo(
         on_call=list_on_call(incident.organisation_id),
-        dependencies=[
-            DependencyStatus(dependency, incidents_by_service.get(dependency.internal_service_id, []))
-            for dependency in dependencies
-        ],
+        dependencies=list_dependencies(incident.service, person),
         dependents=list(dependents.distinct().order_by("name")),
-        merge_suggestions=list_merge_suggestions(incident, person),
     )
+
+
+def list_failing_dependencies(incident: Incident, person: Person) -> list[DependencyStatus]:
+    """Return the visible dependencies that also have an active incident, and may be the cause."""
+    dependencies = list_dependencies(incident.service, person)
+    service_ids = [dependency.internal_service_id for dependency in dependencies if dependency.internal_service_id]
+    incidents_by_service = _get_other_incidents_by_service(incident, person, service_ids)
+    return [
+        DependencyStatus(dependency, incidents_by_service[dependency.internal_service_id])
+        for dependency in dependencies
+        if dependency.internal_service_id in incidents_by_service
+    ]
 
 
 def _get_other_incidents_by_service(

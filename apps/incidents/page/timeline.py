@@ -14,17 +14,16 @@ from apps.accounts.visibility import filter_by_visibility
 from apps.incidents import events as incident_events
 from apps.incidents.events import NOTE_ADDED, NoteDetails
 from apps.incidents.models import Attachment, Incident, Note
-from apps.incidents.page.member_events import MAX_EVENTS_READ, GroupMember, fold_member_events
+from apps.incidents.page.sentences import SENTENCES
 from apps.incidents.streams import INTERNAL, get_audience_visibility, get_visible_events
-from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
 
 PAGE_SIZE = 40
-MAX_LATEST_ENTRIES = 20  # on the incident page
 MAX_SEARCH_TERMS = 8
+DELIVERY_KIND = "notice.delivered"
 
 ICONS = (
-    ("incident.declared", "flag"),
+    ("incident.declared", "flame"),
     ("incident.noted", "message-square"),
     ("incident.resolved", "check"),
     ("incident.environment_recovered", "check"),
@@ -49,7 +48,9 @@ ICONS = (
     ("deployment.", "rocket"),
     ("checklist.", "list-checks"),
     ("update.", "megaphone"),
+    ("notice.given_up", "triangle-alert"),
     ("notice.", "mail"),
+    ("page.", "phone"),
     ("alert.", "bell"),
     ("alarm.", "bell"),
     ("user_report.", "user"),
@@ -84,9 +85,12 @@ class TimelineFilter:
     group: str = ""
     query: str = ""
     by_people: bool = False
+    fold: Q | None = None  # selects the events of one folded row on the incident page
 
     def apply(self, events: EventQuerySet) -> EventQuerySet:
         """Return the events that match the filters."""
+        if self.fold:
+            events = events.filter(self.fold)
         if self.group in FILTER_GROUPS:
             _label, prefixes = FILTER_GROUPS[self.group]
             events = events.filter(_combine_with_or(Q(kind__startswith=prefix) for prefix in prefixes))
@@ -97,7 +101,7 @@ class TimelineFilter:
     @property
     def includes_notes(self) -> bool:
         """True if backdated notes are included. The text search is applied to them separately."""
-        return self.group in ("", "notes", "incident")
+        return self.fold is None and self.group in ("", "notes", "incident")
 
 
 def _combine_with_or(conditions: Iterable[Q]) -> Q:
@@ -121,6 +125,8 @@ class Entry:
     visibility: str
     source_note: Note | None = None  # the note, with its attachments
     merged_from: str = ""  # the reference of the duplicate that the entry belongs to
+
+    is_fold = False
 
 
 def build_entry(event: Event) -> Entry:
@@ -148,11 +154,18 @@ def build_entry(event: Event) -> Entry:
     )
 
 
-class LatestEntries(NamedTuple):
-    """The end of a timeline."""
-
-    entries: list[Entry]
-    has_earlier: bool
+def build_incident_entry(event: Event) -> Entry:
+    """Like `build_entry`, but use the kind's sentence from `SENTENCES` if it has one."""
+    entry = build_entry(event)
+    sentence = SENTENCES.get(event.kind)
+    if sentence is None:
+        return entry
+    try:
+        return replace(
+            entry, text=sentence.text.format_map(event.details), note=sentence.quote.format_map(event.details)
+        )
+    except KeyError:  # an earlier version recorded other details
+        return entry
 
 
 class EntryPage(NamedTuple):
@@ -160,32 +173,6 @@ class EntryPage(NamedTuple):
 
     entries: list[Entry]
     next_cursor: int | None
-
-
-def get_latest_entries(
-    incident_id: UUID, audience: str, *, oldest_first: bool = False, group_members: Sequence[GroupMember] = ()
-) -> LatestEntries:
-    """Return the latest significant entries in the requested order, and whether there are earlier ones.
-
-    Verbose engine events are omitted, and similar events of a rollback group's runs (`group_members`) are collapsed.
-    `get_page` includes them all.
-    """
-    events = get_visible_events(incident_id, audience).exclude(kind__in=[*list_verbose_kinds(), *HIDDEN_KINDS])
-    if group_members:
-        latest_events = fold_member_events(events.order_by("-seq")[:MAX_EVENTS_READ], group_members)
-    else:
-        latest_events = list(events.order_by("-seq")[: MAX_LATEST_ENTRIES + 1])  # one extra reveals earlier events
-    has_earlier = len(latest_events) > MAX_LATEST_ENTRIES
-    entries = _build_entries(
-        incident_id,
-        audience,
-        latest_events[:MAX_LATEST_ENTRIES],
-        is_first_page=True,
-        is_last_page=not has_earlier,
-    )
-    if oldest_first:
-        entries.reverse()
-    return LatestEntries(entries, has_earlier)
 
 
 def get_page(
@@ -201,7 +188,7 @@ def get_page(
     fetched_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # one extra reveals a next page
     page_events = fetched_events[:PAGE_SIZE]
     next_cursor = page_events[-1].seq if len(fetched_events) > PAGE_SIZE else None
-    entries = _build_entries(
+    entries = build_entries(
         incident_id,
         audience,
         page_events,
@@ -212,7 +199,7 @@ def get_page(
     return EntryPage(entries, next_cursor)
 
 
-def _build_entries(
+def build_entries(
     incident_id: UUID,
     audience: str,
     events: Sequence[Event],
@@ -235,7 +222,7 @@ def _build_entries(
     for event in events:
         note = notes_by_id.pop(event.subject_id, None) if event.subject_kind == "note" else None
         if note is None:
-            entries.append(build_entry(event))
+            entries.append(build_incident_entry(event))
         elif note.backdated:
             notes_by_id[event.subject_id] = note  # added below; reinserting keeps equal times in event order
         else:

@@ -8,7 +8,7 @@ from django.contrib import messages
 from django.forms import Form
 from django.http import HttpResponse
 from django.shortcuts import redirect
-from django.views.decorators.http import require_http_methods, require_POST
+from django.views.decorators.http import require_http_methods
 
 from apps.accounts.requests import Request
 from apps.core.forms import ReasonForm, capture_form_errors
@@ -16,7 +16,7 @@ from apps.core.local_times import show_dst_notes
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, SeverityForm
+from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
 
@@ -35,52 +35,66 @@ def edit_incident(request: Request, pk: UUID) -> HttpResponse:
     return render_incident_page(request, "incidents/correction.html", incident, {"form": form})
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def update_severity(request: Request, pk: UUID) -> HttpResponse:
     """Change the incident's severity."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(
+            request, incident, SeverityForm(incident=incident, person=request.person), "Change severity"
+        )
     form = SeverityForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return render_invalid_form(request, incident, form, "Change severity")
+        return render_action_form(request, incident, form, "Change severity")
     incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
     messages.success(request, f"Severity set to {incident.severity}.")
     return redirect(incident)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def update_commander(request: Request, pk: UUID) -> HttpResponse:
     """Take command of the incident, or assign another commander."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(
+            request, incident, CommanderForm(incident=incident, person=request.person), "Assign commander"
+        )
     form = CommanderForm(request.POST, incident=incident, person=request.person)
     if form.is_taking_command:
         lifecycle.take_command(incident, by=request.person)
         messages.success(request, "You are now the incident commander.")
         return redirect(incident)
     if not form.is_valid():
-        return render_invalid_form(request, incident, form, "Assign commander")
+        return render_action_form(request, incident, form, "Assign commander")
     commander = form.cleaned_data["commander"]
     lifecycle.assign_command(incident, by=request.person, commander=commander)
     messages.success(request, f"{commander.name} is now the incident commander.")
     return redirect(incident)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def update_cause(request: Request, pk: UUID) -> HttpResponse:
     """Record the cause of the incident."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(
+            request, incident, CauseForm(incident=incident, person=request.person), "Identify cause"
+        )
     form = CauseForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return render_invalid_form(request, incident, form, "Identify cause")
+        return render_action_form(request, incident, form, "Identify cause")
     no_release = form.cleaned_data["suspect"] is None  # a blank suspect states that no release caused the incident
     lifecycle.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
     messages.success(request, "Cause saved.")
     return redirect(incident)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     """Reopen a resolved incident."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(request, incident, ReopenForm(auto_id="reopen_%s"), "Reopen incident")
     lifecycle.reopen(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(
         request, f"{incident.reference} reopened. Post an update for anyone who was notified of the resolution."
@@ -88,7 +102,8 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     return redirect(incident)
 
 
-def render_invalid_form(request: Request, incident: Incident, form: Form, action_label: str) -> HttpResponse:
-    """Render one of the incident page's forms on a separate page, with its errors."""
-    context = {"form": form, "action_label": action_label}
-    return render_incident_page(request, "incidents/action_form.html", incident, context, status=422)
+def render_action_form(request: Request, incident: Incident, form: Form, action_label: str) -> HttpResponse:
+    """Render an incident's form as a dialog for htmx, and otherwise as a page. Raises `ForbiddenError`."""
+    may_lead(request.person, incident).raise_if_denied()
+    template = "incidents/_action_dialog.html" if request.headers.get("HX-Request") else "incidents/action_form.html"
+    return render_incident_page(request, template, incident, {"form": form, "action_label": action_label})

@@ -8,7 +8,7 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
@@ -25,6 +25,7 @@ from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import IMPACT_BY_SEVERITY, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 
@@ -50,13 +51,19 @@ class AddEnvironmentsForm(forms.Form):
         if not self.is_bound:
             picker.rows = picker.rows.exclude(pk__in=scope.get_environment_ids(incident))
         bind_pickers(self, environments=picker)
+        if picker.is_empty:
+            self.fields["environments"].help_text = "Every environment that you can add is already affected."
         self.fields["impact"].choices = _list_impact_choices(incident)  # type: ignore[attr-defined]
 
 
 class MoveForm(forms.Form):
     """Selects the new primary environment."""
 
-    environment = PickerField(label="Primary environment")
+    environment = PickerField(
+        label="Primary environment",
+        help_text="It decides who can see and lead the incident. The current one stays affected only if it has an "
+        "unfinished rollback, or if the new one is already affected. Existing rollbacks do not change.",
+    )
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"environment": incident.environment_id}, auto_id="move_%s")
@@ -69,10 +76,14 @@ def environment_list(request: Request, pk: UUID) -> HttpResponse:
     return _render_page(request, get_internal_incident(request, pk))
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def add_environments(request: Request, pk: UUID) -> HttpResponse:
     """Add environments to the incident."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(
+            request, incident, AddEnvironmentsForm(incident=incident, person=request.person), "Add environments"
+        )
     may_lead(request.person, incident).raise_if_denied()
     form = AddEnvironmentsForm(request.POST, incident=incident, person=request.person)
     if form.is_valid():
@@ -83,7 +94,7 @@ def add_environments(request: Request, pk: UUID) -> HttpResponse:
             names = ", ".join(str(environment) for environment in added)
             message = f"Added {names}." if added else "Already affected. Nothing was changed."
             return _redirect_to_list(request, pk, message)
-    return _render_page(request, incident, add_form=form, status=422)
+    return render_action_form(request, incident, form, "Add environments")
 
 
 @require_POST
@@ -117,17 +128,21 @@ def remove_environment(request: Request, pk: UUID, environment_id: UUID) -> Http
     return _redirect_to_list(request, pk, f"Removed {environment}.")
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def move_incident(request: Request, pk: UUID) -> HttpResponse:
     """Change the incident's primary environment."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(
+            request, incident, MoveForm(incident=incident, person=request.person), "Move incident"
+        )
     may_lead(request.person, incident).raise_if_denied()
     form = MoveForm(request.POST, incident=incident, person=request.person)
     if form.is_valid():
         with capture_form_errors(form):
             moved = scope_changes.move(incident, form.cleaned_data["environment"], by=request.person)
             return _redirect_to_list(request, pk, f"{moved.environment} is now the primary environment.")
-    return _render_page(request, incident, move_form=form, status=422)
+    return render_action_form(request, incident, form, "Move incident")
 
 
 def _get_environment(request: Request, environment_id: UUID) -> Environment:
@@ -139,19 +154,10 @@ def _redirect_to_list(request: Request, pk: UUID, message: str) -> HttpResponse:
     return redirect("incidents:environments", pk=pk)
 
 
-def _render_page(
-    request: Request,
-    incident: Incident,
-    *,
-    add_form: AddEnvironmentsForm | None = None,
-    move_form: MoveForm | None = None,
-    status: int = 200,
-) -> HttpResponse:
+def _render_page(request: Request, incident: Incident, status: int = 200) -> HttpResponse:
     context = {
         "may_lead": may_lead(request.person, incident),
         "rows": [(row, may_declare(request.person, row.environment)) for row in list_statuses(incident)],
         "impact_choices": _list_impact_choices(incident),
-        "add_form": add_form or AddEnvironmentsForm(incident=incident, person=request.person),
-        "move_form": move_form or MoveForm(incident=incident, person=request.person),
     }
     return render_incident_page(request, "incidents/environments.html", incident, context, status=status)

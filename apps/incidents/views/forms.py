@@ -19,7 +19,8 @@ from apps.incidents import scope, terms
 from apps.incidents.affected import list_component_marks
 from apps.incidents.corrections import FIELD_CLEANERS
 from apps.incidents.models import Client, ImpactLevel, Incident, Severity
-from apps.incidents.page.timeline import FILTER_GROUPS, TimelineFilter
+from apps.incidents.page.timeline import DELIVERY_KIND, FILTER_GROUPS, TimelineFilter
+from apps.timeline.event_kinds import list_verbose_kinds
 
 
 class DeclareForm(forms.Form):
@@ -29,7 +30,7 @@ class DeclareForm(forms.Form):
         label="Title",
         max_length=200,
         widget=forms.TextInput({"autofocus": True}),
-        help_text="A short description of the problem. Visible to stakeholders on the status page.",
+        help_text="Visible to stakeholders.",
     )
     severity = forms.ChoiceField(label="Severity", choices=Severity.choices, initial=Severity.P1)
     environment = PickerField(label="Environment")
@@ -128,12 +129,32 @@ class TimelineFilterForm(forms.Form):
     )
     q = forms.CharField(label="Search", required=False, max_length=100)
     by_people = forms.BooleanField(label="User actions only", required=False)
+    rollback = forms.UUIDField(required=False, widget=forms.HiddenInput)
+    first_delivery = forms.IntegerField(required=False, widget=forms.HiddenInput)
+    last_delivery = forms.IntegerField(required=False, widget=forms.HiddenInput)
 
-    def get_filter(self) -> TimelineFilter:
+    def get_filter(self, incident: Incident) -> TimelineFilter:
         """Return the filters, ignoring invalid values."""
         self.is_valid()  # fills `cleaned_data` with the valid fields
         values = self.cleaned_data
-        return TimelineFilter(values.get("group", ""), values.get("q", ""), values.get("by_people", False))
+        return TimelineFilter(
+            group=values.get("group", ""),
+            query=values.get("q", ""),
+            by_people=values.get("by_people", False),
+            fold=self._get_fold(incident),
+        )
+
+    def _get_fold(self, incident: Incident) -> Q | None:
+        """Select the events of a single or coordinated rollback, or the deliveries between two sequence numbers."""
+        if rollback_id := self.cleaned_data.get("rollback"):
+            members = scope.get_runs_with_duplicates(incident).filter(group=rollback_id)
+            subject_ids = [rollback_id, *members.values_list("pk", flat=True)]
+            return Q(subject_id__in=subject_ids) & ~Q(kind__in=list_verbose_kinds())
+        first_seq = self.cleaned_data.get("first_delivery")
+        last_seq = self.cleaned_data.get("last_delivery")
+        if first_seq and last_seq:
+            return Q(kind=DELIVERY_KIND, seq__gte=first_seq, seq__lte=last_seq)
+        return None
 
 
 class SeverityForm(forms.Form):
@@ -317,7 +338,13 @@ class ReopenForm(forms.Form):
 class PrivacyRiskForm(forms.Form):
     """Whether personal data or compliance is at risk."""
 
-    at_risk = forms.CharField(required=False, strip=False)
+    at_risk = forms.CharField(
+        label="Personal data or compliance is at risk",
+        required=False,
+        strip=False,
+        widget=forms.Select(choices=[("no", "No"), ("yes", "Yes")]),
+        help_text="This can change who must approve a rollback.",
+    )
 
     def clean_at_risk(self) -> bool:
         return bool(self.cleaned_data["at_risk"] == "yes")

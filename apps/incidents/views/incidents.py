@@ -7,7 +7,7 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history
@@ -21,7 +21,7 @@ from apps.incidents.environment_status import describe_breaches, describe_firing
 from apps.incidents.models import Incident
 from apps.incidents.page import timeline as incident_timeline
 from apps.incidents.permissions import can_see_internal, may_declare, may_lead
-from apps.incidents.views.corrections import render_invalid_form
+from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import (
     AffectedForm,
     DeclareForm,
@@ -57,34 +57,41 @@ def component_choices(request: Request) -> HttpResponse:
 
 @require_GET
 def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
-    """Show the full timeline, latest first, with pagination and filters."""
+    """Show the full timeline, latest first, with pagination and filters. htmx gets only the entries."""
     incident = get_internal_incident(request, pk)
     form = TimelineFilterForm(request.GET)
     # The cursor is an event sequence number. 0 selects the newest page.
     cursor = audit_entries.parse_int_param(request, "before", default=0, maximum=audit_entries.MAX_SEQ)
     audience = streams.get_internal_audience(request.person)
-    entries, next_cursor = incident_timeline.get_page(incident.pk, audience, cursor, form.get_filter())
+    filters = form.get_filter(incident)
+    entries, next_cursor = incident_timeline.get_page(incident.pk, audience, cursor, filters)
     older_url = update_query_string(request, before=next_cursor) if next_cursor else ""
     newest_url = update_query_string(request, before="") if cursor else ""
     page = ListPage(entries, previous_url=newest_url, next_url=older_url)
-    context = {"entries": page, "form": form}
-    return render_incident_page(request, "incidents/timeline.html", incident, context, status=200, tab="timeline")
+    context = {"entries": page, "form": form, "is_fold": filters.fold is not None}
+    template = "incidents/_fold_events.html" if request.headers.get("HX-Request") else "incidents/timeline.html"
+    return render_incident_page(request, template, incident, context, status=200)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     """Set whether personal data or compliance is at risk."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        form = PrivacyRiskForm(initial={"at_risk": "yes" if incident.privacy_at_risk else "no"})
+        return render_action_form(request, incident, form, "Set privacy risk")
     at_risk = clean_or_raise(PrivacyRiskForm(request.POST))["at_risk"]
     lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
     risk_label = "at risk" if at_risk else "not at risk"
     return _redirect_with_success(request, pk, f"Personal data or compliance marked as {risk_label}.")
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def update_affected(request: Request, pk: UUID) -> HttpResponse:
     """Set the affected components and clients."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(request, incident, AffectedForm(incident=incident), "Set components and clients")
     form = AffectedForm(request.POST, incident=incident)
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
@@ -96,14 +103,16 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     return _redirect_with_success(request, pk, "Affected components and clients saved.")
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
     """Resolve the incident, asking for confirmation first if a threshold is breached or an alert is firing."""
     incident = get_internal_incident(request, pk)
+    if request.method == "GET":
+        return render_action_form(request, incident, ResolveForm(auto_id="resolve_%s"), "Resolve incident")
     may_lead(request.person, incident).raise_if_denied()
     form = ResolveForm(request.POST)
     if not form.is_valid():
-        return render_invalid_form(request, incident, form, "Resolve incident")
+        return render_action_form(request, incident, form, "Resolve incident")
     if not form.is_confirmed and incident.resolved_at is None:
         breaches = describe_breaches(incident, incident.viewer_visibility)
         firing = describe_firing_alerts(incident, incident.viewer_visibility)
@@ -114,7 +123,7 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
         lifecycle.resolve(incident, by=request.person, anyway=form.is_confirmed, **form.cleaned_data)
     except InvalidInputError as error:
         add_form_error(form, error)
-        return render_invalid_form(request, incident, form, "Resolve incident")
+        return render_action_form(request, incident, form, "Resolve incident")
     show_dst_notes(request, form)
     return _redirect_with_success(request, pk, "Incident resolved.")
 

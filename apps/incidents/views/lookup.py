@@ -17,7 +17,6 @@ from apps.core.exceptions import NotFoundError
 from apps.incidents import scope
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 
 
 def get_incident_or_404(request: Request, pk: UUID, *, allow_merged: bool = False) -> Incident:
@@ -42,11 +41,9 @@ def get_internal_incident(request: Request, pk: UUID, *, allow_merged: bool = Fa
 
 
 def render_incident_page(
-    request: Request, template: str, incident: Incident, context: Mapping[str, object], status: int = 0, tab: str = ""
+    request: Request, template: str, incident: Incident, context: Mapping[str, object], status: int = 0
 ) -> HttpResponse:
-    """Render a page below the incident's header. The default status is 422 if the context's `form` has errors."""
+    """Render a page that belongs to the incident. The default status is 422 if the context's `form` has errors."""
     form = context.get("form")
     default_status = 422 if isinstance(form, BaseForm) and form.errors else 200
-    header_context = build_header_context(incident, tab)
-    page_context = {**context, "incident": incident, "strip": header_context}  # templates call the header "strip"
-    return render(request, template, page_context, status=status or default_status)
+    return render(request, template, {**context, "incident": incident}, status=status or default_status)

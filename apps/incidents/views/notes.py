@@ -59,7 +59,7 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
         return redirect("incidents:note", pk, note_id)
     history = get_events_about(note).order_by("-seq")
     context = {"note": note, "history": history, "form": form}
-    return render_incident_page(request, "incidents/note.html", incident, context, tab="timeline")
+    return render_incident_page(request, "incidents/note.html", incident, context)
 
 
 @require_GET

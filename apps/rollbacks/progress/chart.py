@@ -19,7 +19,9 @@ from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 
-LEAD_IN = timedelta(minutes=10)  # time shown before the incident began
+LEAD_IN = timedelta(minutes=30)  # time shown before the incident began
+RELEASE_LEAD_IN = timedelta(minutes=10)
+MAX_RELEASE_AGE = timedelta(hours=2)  # reaching back further would compress a new incident into one point
 MAX_CHART_SPAN = timedelta(days=7)
 MAX_MARKERS = 12
 
@@ -87,9 +89,10 @@ def build_chart(
     chart_end = min(as_of, incident.resolved_at) if incident.resolved_at else as_of
     go_live = get_go_live(suspect, incident.started_at) if suspect else None
     released_at = go_live.at if go_live and go_live.is_known else None
-    # Start shortly before the release or the incident, whichever came first.
-    first_event_at = min(released_at, incident.started_at) if released_at else incident.started_at
-    chart_start = max(first_event_at - LEAD_IN, chart_end - MAX_CHART_SPAN)
+    chart_start = incident.started_at - LEAD_IN
+    if released_at and incident.started_at - released_at <= MAX_RELEASE_AGE:
+        chart_start = min(chart_start, released_at - RELEASE_LEAD_IN)
+    chart_start = max(chart_start, chart_end - MAX_CHART_SPAN)
 
     environment = incident.environment
     threshold = environment.error_limit_percent

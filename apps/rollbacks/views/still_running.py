@@ -65,6 +65,12 @@ def run_warnings_fragment(request: Request, pk: UUID) -> HttpResponse:
 
 
 def build_context(subject: Incident | Rollback, person: Person) -> dict[str, object]:
+    """Return the context of the fragment that polls for warnings."""
+    url_name = "rollbacks:still_running" if isinstance(subject, Rollback) else "rollbacks:incident_still_running"
+    return {"warnings": list_still_running(subject, person), "poll_url": reverse(url_name, args=[subject.pk])}
+
+
+def list_still_running(subject: Incident | Rollback, person: Person) -> list[still_running.StillRunningWarning]:
     """Return warnings about environments that still run a release which this run or incident rolled back elsewhere.
 
     An open incident shows every such warning for its services, since a rollback may have been made outside the portal.
@@ -75,13 +81,9 @@ def build_context(subject: Incident | Rollback, person: Person) -> dict[str, obj
         selection = _rolled_back_to(subject.rollbacks.values_list("target", flat=True))
     else:
         selection = Q(service__in=scope.get_services(subject))
-    url_name = "rollbacks:still_running" if isinstance(subject, Rollback) else "rollbacks:incident_still_running"
     visibility = get_internal_visibility(person)
     environments = Environment.objects.filter(selection, organisation_id=subject.organisation_id)
-    return {
-        "warnings": still_running.list_warnings(filter_by_visibility(environments, visibility), visibility),
-        "poll_url": reverse(url_name, args=[subject.pk]),
-    }
+    return still_running.list_warnings(filter_by_visibility(environments, visibility), visibility)
 
 
 def _rolled_back_to(targets: Iterable[UUID]) -> Q:

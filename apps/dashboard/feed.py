@@ -1,0 +1,141 @@
+"""The incident page's feed: people and state changes, with each rollback and each batch of notifications in one row."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from urllib.parse import urlencode
+
+from django.contrib.postgres.fields import ArrayField
+from django.db.models import BigIntegerField, Count, F, Func, IntegerField, Max, Min, Q, Value
+from django.db.models.functions import Cast
+from django.template.defaultfilters import pluralize
+
+from apps.dashboard.situation import Situation
+from apps.incidents.page import timeline
+from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
+from apps.incidents.page.timeline import DELIVERY_KIND, Entry
+from apps.incidents.streams import INTERNAL, get_visible_events
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
+from apps.timeline.event_kinds import list_verbose_kinds
+from apps.timeline.models import Event, EventQuerySet
+
+MAX_ENTRIES = 20
+
+# Decisions and problems have their own rows. A rollback's other events are in its fold.
+LISTED_RUN_KINDS = (
+    *("rollback.proposed", "rollback.planned_again", "rollback.authorised", "rollback.cancellation_asked"),
+    *("rollback.pause_asked", "rollback.resumed", "rollback.resumption_asked", "rollback.retry_asked"),
+    *("rollback.skip_asked", "rollback.adoption_asked", "rollback.repeat_asked", "rollback.putting_back_asked"),
+    *("rollback.step_done_by_person", "rollback.credentials_accepted", "rollback.people_asked_again"),
+    *("rollback.proof_failed", "rollback.proof_unknown", "rollback.drifted", "rollback.nobody_called"),
+    *("rollback_group.proposed", "rollback_group.replanned", "rollback_group.cancel_requested"),
+    *("rollback_group.pause_requested", "rollback_group.resumed", "rollback_group.continued"),
+)
+IS_RUN_EVENT = Q(kind__startswith="rollback.") | Q(kind__startswith="rollback_group.")
+# These repeat what a rollback's row says. The full timeline lists them.
+REDUNDANT_KINDS = ("incident.recovery_begun", "environment.held", "checklist.opened")
+
+
+@dataclass(frozen=True)
+class Fold:
+    """A row that stands for several events. `query` selects them on the full timeline.
+
+    `id` stays the same when events are added, so that a live update leaves the row open.
+    """
+
+    id: str
+    at: datetime
+    text: str
+    query: str
+    seq: int = 0
+    rollback: RollbackGroup | Rollback | None = None
+
+    is_fold = True
+
+
+@dataclass(frozen=True)
+class Feed:
+    """The latest rows, newest first."""
+
+    rows: list[Entry | Fold]
+    has_earlier: bool
+
+
+def get_events(situation: Situation) -> EventQuerySet:
+    """Return the incident's events that its viewer may read."""
+    return get_visible_events(situation.incident.pk, _get_audience(situation))
+
+
+def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
+    """Return the end of the timeline. Folded events are not loaded, so they cannot displace other rows."""
+    latest_events = _load_listed_events(events, situation.runs)
+    has_earlier = len(latest_events) > MAX_ENTRIES
+    listed_events = latest_events[:MAX_ENTRIES]
+    if situation.related_rows.has_notes:
+        entries = timeline.build_entries(
+            situation.incident.pk,
+            _get_audience(situation),
+            listed_events,
+            is_first_page=True,
+            is_last_page=not has_earlier,
+        )
+    else:
+        entries = [timeline.build_incident_entry(event) for event in listed_events]
+
+    folds = _fold_rollbacks(situation.rollbacks)
+    if has_earlier:
+        oldest_event = listed_events[-1]
+        folds = [fold for fold in folds if fold.at >= oldest_event.occurred_at]
+        events = events.filter(seq__gt=oldest_event.seq)
+    rows: list[Entry | Fold] = [*entries, *folds, *_fold_notifications(events, listed_events)]
+    rows.sort(key=lambda row: (row.at, row.seq), reverse=True)
+    return Feed(rows, has_earlier)
+
+
+def _get_audience(situation: Situation) -> str:
+    return INTERNAL + situation.incident.visibility_key
+
+
+def _load_listed_events(events: EventQuerySet, runs: Sequence[Rollback]) -> list[Event]:
+    """Return the latest events that have their own row: more than `MAX_ENTRIES`, if there are that many."""
+    omitted_kinds = [*list_verbose_kinds(), *timeline.HIDDEN_KINDS, *REDUNDANT_KINDS, DELIVERY_KIND]
+    events = events.exclude(kind__in=omitted_kinds).order_by("-seq")
+    if runs:
+        events = events.filter(~IS_RUN_EVENT | Q(kind__in=LISTED_RUN_KINDS))
+    group_members = [run for run in runs if run.group_id]
+    if group_members:
+        return fold_member_events(events[:MAX_EVENTS_READ], group_members)
+    return list(events[: MAX_ENTRIES + 1])
+
+
+def _fold_rollbacks(rollbacks: Sequence[RollbackGroup | Rollback]) -> list[Fold]:
+    """Return a row for each rollback that has started or ended."""
+    folds = []
+    for rollback in rollbacks:
+        changed_at = rollback.finished_at or rollback.approved_at
+        if changed_at:
+            query = urlencode({"rollback": rollback.pk})
+            folds.append(Fold(f"rollback-{rollback.pk}", changed_at, rollback.title, query, rollback=rollback))
+    return folds
+
+
+def _fold_notifications(events: EventQuerySet, listed_events: Sequence[Event]) -> list[Fold]:
+    """Return a row for the deliveries between each listed event and the next. Failed deliveries are not folded."""
+    boundaries = sorted(event.seq or 0 for event in listed_events)
+    boundary_array = Cast(Value(boundaries), ArrayField(BigIntegerField()))
+    batch_number = Func(F("seq"), boundary_array, function="width_bucket", output_field=IntegerField())
+    deliveries = events.filter(kind=DELIVERY_KIND).order_by().values(batch=batch_number)
+    batches = deliveries.annotate(count=Count("*"), first_seq=Min("seq"), last_seq=Max("seq"), at=Max("occurred_at"))
+    return [
+        Fold(
+            id=f"notifications-{batch['first_seq']}",
+            at=batch["at"],
+            text=f"{batch['count']:,} notification{pluralize(batch['count'])} sent",
+            query=urlencode({"first_delivery": batch["first_seq"], "last_delivery": batch["last_seq"]}),
+            seq=batch["last_seq"],
+        )
+        for batch in batches
+    ]

@@ -1,0 +1,53 @@
+"""The warnings in the incident page's banner."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from apps.accounts.models import Person
+from apps.approvals.requests.acknowledgements import list_person_names
+from apps.communications.paging.status import PagingStatus, list_unacknowledged
+from apps.dashboard.situation import Situation
+from apps.deployments.releases.still_running import StillRunningWarning
+from apps.incidents.commitments import get_acknowledgements
+from apps.incidents.merging import list_merge_suggestions
+from apps.incidents.models import Incident
+from apps.incidents.page.related import DependencyStatus, list_failing_dependencies
+from apps.rollbacks.views.still_running import list_still_running
+
+
+@dataclass
+class IncidentWarnings:
+    """What a responder must know besides the next decision. False if there is nothing."""
+
+    paging_statuses: list[PagingStatus] = field(default_factory=list)
+    live_problem: str = ""
+    unacknowledged_names: list[str] = field(default_factory=list)
+    still_running: list[StillRunningWarning] = field(default_factory=list)
+    failing_dependencies: list[DependencyStatus] = field(default_factory=list)
+    merge_suggestions: list[Incident] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return any(vars(self).values())
+
+    @property
+    def is_critical(self) -> bool:
+        return bool(self.live_problem) or any(status.is_exhausted for status in self.paging_statuses)
+
+
+def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
+    """Return the warnings that `person` may see."""
+    incident = situation.incident
+    related_rows = situation.related_rows
+    warnings = IncidentWarnings(
+        live_problem="" if incident.resolved_at else incident.environment.live_problem,
+        still_running=list_still_running(incident, person),
+        merge_suggestions=list_merge_suggestions(incident, person),
+    )
+    if related_rows.has_open_pages:
+        warnings.paging_statuses = list_unacknowledged(incident)
+    if related_rows.has_pending_acknowledgements:
+        warnings.unacknowledged_names = list_person_names(get_acknowledgements(incident).filter(acknowledged_at=None))
+    if related_rows.has_internal_dependencies and not incident.resolved_at:
+        warnings.failing_dependencies = list_failing_dependencies(incident, person)
+    return warnings

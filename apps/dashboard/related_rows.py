@@ -1,0 +1,46 @@
+"""Finds out in one query which of the incident page's optional sections can have content."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from django.db.models import Exists, JSONField, OuterRef
+from django.db.models.functions import JSONObject
+
+from apps.approvals.models import PendingAcknowledgement
+from apps.communications.models import Page
+from apps.core.precompiled import Precompiled
+from apps.deployments.models import Dependency
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident, Note
+from apps.rollbacks.models import Rollback
+
+
+@dataclass(frozen=True)
+class RelatedRows:
+    """Which kinds of rows exist. This ignores the viewer's visibility, so use it only to skip queries."""
+
+    has_runs: bool
+    has_notes: bool
+    has_open_pages: bool
+    has_pending_acknowledgements: bool
+    has_internal_dependencies: bool
+
+
+def find_related_rows(incident: Incident) -> RelatedRows:
+    flags = Precompiled(Incident, _build_flags, JSONField())
+    return RelatedRows(**Incident.objects.values_list(flags, flat=True).get(pk=incident.pk))
+
+
+def _build_flags() -> JSONObject:
+    incident_filter = build_incident_filter(OuterRef("pk"))
+    open_pages = Page.objects.filter(incident=OuterRef("pk"), acknowledged_at=None, resolved_at=None)
+    pending_acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, acknowledged_at=None)
+    internal_dependencies = Dependency.objects.filter(service=OuterRef("service"), internal_service__isnull=False)
+    return JSONObject(
+        has_runs=Exists(Rollback.objects.filter(incident_filter)),
+        has_notes=Exists(Note.objects.filter(incident_filter)),
+        has_open_pages=Exists(open_pages),
+        has_pending_acknowledgements=Exists(pending_acknowledgements),
+        has_internal_dependencies=Exists(internal_dependencies),
+    )
