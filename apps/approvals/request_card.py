@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.utils import timezone
+from django.utils.text import capfirst
 
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
@@ -26,6 +28,12 @@ CARD_PREFETCHES = (
 )  # fmt: skip
 MAX_LISTED_ROLES = 3
 MAX_LISTED_APPROVERS = 4
+CLAUSE_SEPARATOR = re.compile(r"; (?![^“]*”)")  # outside the quoted name of a rule
+
+
+class RoleHolder(NamedTuple):
+    person_id: UUID
+    name: str
 
 
 def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
@@ -50,12 +58,14 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
         "names": names_by_role,
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
         "approval_count": len(approvals),
+        "approver_names": join_names([vote.person.name for vote in approvals], "and") if approvals else "",
         "needed": len(slots),
         "all_needed": all_needed_label,
         "requester": approval_request.requester,
         "mark": state_badge,
         "has_substitutes": any(slot.substitutes for slot in slots),
         "rule": rule_explanation,
+        "rule_sentences": _split_explanation(rule_explanation or approval_request.rule_reason),
         "involved": involvement.format_involvement(approval_request),
         "escalation_levels": list_escalation_levels(approval_request, names_by_role),
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
@@ -78,7 +88,7 @@ def _build_slot_rows(
     """Return one display row per required vote (slot): who cast it, or who still can and when they were reminded."""
     unvoted_slots = [slot for slot in slots if slot.pk not in votes_by_slot]
     pending_slots = unvoted_slots if approval_request.state == ApprovalState.OPEN else []
-    holders = _get_holder_names(approval_request, pending_slots)
+    holders = _get_holders(approval_request, pending_slots)
     reminder_times = get_reminder_times(approval_request) if pending_slots else {}
     substitutes_by_slot = get_names_by_slot(approval_request, pending_slots)
     rows = []
@@ -89,29 +99,32 @@ def _build_slot_rows(
         row = _build_unvoted_row(approval_request, slot.roles, names_by_role, holders)
         if slot in pending_slots:  # for the reminder button
             row["slot_position"] = slot.position
+            row["candidate_ids"] = {holder.person_id for role in slot.roles for holder in holders.get(role, [])}
             row["reminded"] = reminder_times.get(slot.position)
         row.update(_build_substitute_fields(slot, substitutes_by_slot, names_by_role))
         rows.append(row)
     return rows
 
 
-def _get_holder_names(approval_request: ApprovalRequest, pending_slots: Sequence[ApproverSlot]) -> dict[str, list[str]]:
-    """Map each role to the names of the people who could still fill a pending slot. One query."""
+def _get_holders(
+    approval_request: ApprovalRequest, pending_slots: Sequence[ApproverSlot]
+) -> dict[str, list[RoleHolder]]:
+    """Map each role to the people who could still fill a pending slot. One query."""
     role_slugs = {role for slot in pending_slots for role in slot.roles}
-    holder_names: dict[str, list[str]] = defaultdict(list)
+    holders: dict[str, list[RoleHolder]] = defaultdict(list)
     if not role_slugs:
-        return holder_names
+        return holders
     assignments = get_eligible_holdings(approval_request, sorted(role_slugs)).order_by("person__name")
-    for role, name in assignments.values_list("role__slug", "person__name"):
-        holder_names[role].append(name)
-    return holder_names
+    for role, person_id, name in assignments.values_list("role__slug", "person_id", "person__name"):
+        holders[role].append(RoleHolder(person_id, name))
+    return holders
 
 
 def _build_unvoted_row(
     approval_request: ApprovalRequest,
     roles: Sequence[str],
     names_by_role: Mapping[str, str],
-    holders: Mapping[str, list[str]],
+    holders: Mapping[str, list[RoleHolder]],
 ) -> dict[str, object]:
     """Return the card row for a slot without a vote.
 
@@ -124,7 +137,7 @@ def _build_unvoted_row(
         status_label = "Bypassed" if approval_request.break_glass_id else "No response"
         return {"state": "cannot", "name": role_label, "role": "no decision submitted", "word": status_label}
 
-    approver_names = sorted({name for role in roles for name in holders.get(role, [])})
+    approver_names = sorted({holder.name for role in roles for holder in holders.get(role, [])})
     if roles and not approver_names:
         # People involved in causing the request may hold the role without being eligible.
         vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
@@ -158,3 +171,8 @@ def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, o
         "at": vote.cast_at,
         "note": vote.note,
     }
+
+
+def _split_explanation(explanation: str) -> list[str]:
+    """Return each clause of a rule's explanation as a sentence. The stored text is part of hashed plans."""
+    return [f"{capfirst(clause.rstrip('.'))}." for clause in CLAUSE_SEPARATOR.split(explanation) if clause]

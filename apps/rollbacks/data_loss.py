@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
@@ -16,6 +17,15 @@ from apps.rollbacks.states import StepState
 from rollback_portal.sdk.contract import Risk
 
 HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
+
+
+@dataclass(frozen=True)
+class LossStatus:
+    """An approved data loss, and whether the run has caused it or may have."""
+
+    text: str
+    is_confirmed: bool
+    is_possible: bool
 
 
 def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
@@ -38,7 +48,13 @@ def get_losses(run: Any) -> list[str]:
     # These attributes are empty if every step took effect, in which case the run caused every approved loss.
     if run.incomplete_plan is None or not run.loss_steps:
         return list(run.approval_request.losses)
-    return _losses_of_steps(run.loss_steps, parse_plan(run.incomplete_plan))
+    losses = []
+    for loss in list_loss_statuses(run.loss_steps, parse_plan(run.incomplete_plan)):
+        if loss.is_confirmed:
+            losses.append(loss.text)
+        elif loss.is_possible:
+            losses.append(f"{loss.text.rstrip('.')} (unconfirmed)")
+    return losses
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
@@ -59,8 +75,8 @@ def _is_incomplete(run_field: str) -> Exists:
     return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
 
 
-def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
-    """Return the plan's data losses that the steps caused. Any that are only possible are marked as unconfirmed."""
+def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossStatus]:
+    """Return the status of each of the plan's data losses. The steps' attempts should be prefetched."""
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
@@ -81,10 +97,7 @@ def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
             causing_steps = main_steps
             is_confirmed = all(position in completed and position not in undone for position in causing_steps)
         is_possible = any(position in may_have_run for position in causing_steps)
-        if is_confirmed:
-            losses.append(loss)
-        elif is_possible:
-            losses.append(f"{loss.rstrip('.')} (unconfirmed)")
+        losses.append(LossStatus(loss, is_confirmed, is_possible=is_confirmed or is_possible))
     return losses
 
 

@@ -360,7 +360,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
 def _build_title(proposal_input: ProposalInput, draft: PlanDraft) -> str:
     zone = get_organisation_time_zone(proposal_input.requester.organisation)
     plan = parse_plan(draft.canonical)
-    return build_title(plan, proposal_input.definition.name, zone, proposal_input.environment.name).full
+    return build_title(plan, proposal_input.definition.name, zone, str(proposal_input.environment)).full
 
 
 def _require_can_replan(rollback: Rollback, by: Person) -> None:

@@ -1,4 +1,4 @@
-// Preserves UI state across live updates: elements opened by the user or fold-on-phone.js stay open, vote form input is kept,
+// Preserves UI state across live updates: elements opened by the user stay open, vote form input is kept,
 // duplicate rows are dropped, and swapped content does not steal focus.
 {
   const toggledByUser = new WeakSet();
@@ -11,15 +11,16 @@
 
   // The vote form is re-rendered when others vote or a worker recovers. Save its input, keyed by the hash of the displayed plan.
   const savedValues = new Map();
-  const getPlanHash = () => document.querySelector("#rb-vote [name=plan_hash]")?.value;
-  const getFieldKey = (field) => [getPlanHash(), field.id, field.type === "checkbox" ? field.value : ""].join(" ");
+  const BALLOT = ":is(#rb-vote, [data-ballot])";
+  const getPlanHash = (field) => field.closest(BALLOT).querySelector("[name=plan_hash]")?.value;
+  const getFieldKey = (field) => [getPlanHash(field), field.id, field.type === "checkbox" ? field.value : ""].join(" ");
   const saveValue = (field) => savedValues.set(getFieldKey(field), field.type === "checkbox" ? field.checked : field.value);
-  document.addEventListener("input", ({ target }) => target.id && target.closest("#rb-vote") && saveValue(target));
+  document.addEventListener("input", ({ target }) => target.id && target.closest(BALLOT) && saveValue(target));
   // Also save values that the server prefilled after reauthentication.
-  for (const field of document.querySelectorAll("#rb-vote input[id]")) if (field.type === "checkbox" ? field.checked : field.value) saveValue(field);
+  for (const field of document.querySelectorAll(`${BALLOT} input[id]`)) if (field.type === "checkbox" ? field.checked : field.value) saveValue(field);
   new MutationObserver(() => {
     if (!savedValues.size) return;
-    for (const field of document.querySelectorAll("#rb-vote input[id]")) {
+    for (const field of document.querySelectorAll(`${BALLOT} input[id]`)) {
       if (!savedValues.has(getFieldKey(field))) continue;
       const property = field.type === "checkbox" ? "checked" : "value";
       if (field[property] !== savedValues.get(getFieldKey(field))) field[property] = savedValues.get(getFieldKey(field));
@@ -28,7 +29,7 @@
 
   htmx.registerExtension("keep-open", {
     htmx_before_morph_attr: (element, { attrName }) =>
-      !(attrName === "open" && (element.matches("dialog, .fold-on-phone") || toggledByUser.has(element))),
+      !(attrName === "open" && (element.matches("dialog") || toggledByUser.has(element))),
 
     htmx_before_swap: (source, { tasks }) => {
       for (const { swapSpec, fragment } of source.dataset?.stream ? tasks : []) {

@@ -13,6 +13,7 @@
 // Poll      GET <data-poll> returns 200 text/html with the same partials. Used every 5 s after three failures, every 15 s in a
 //           hidden tab (htmx closes the stream there), and once when the tab becomes visible.
 // Events    Dispatches "portal:live" on document with {state: live | reconnecting | stale, heardAt, never}, for live-indicator.js.
+//           Dispatches "portal:changed" on body after each frame or poll, for content that depends on the viewer.
 {
   const SILENCE_TIMEOUT_MS = 6000, STALE_AFTER_MS = 9000, POLL_INTERVAL_MS = 5000,
     HIDDEN_POLL_INTERVAL_MS = 15000, HIDDEN_STALE_AFTER_MS = 75000, MAX_ATTEMPTS = 3;
@@ -90,7 +91,10 @@
       this.connected = true;
       this.failures = 0;
       if (message.id) this.lastEventId = message.id;
-      if (!message.event) [this.fresh, this.stale] = [true, false];
+      if (!message.event) {
+        [this.fresh, this.stale] = [true, false];
+        document.body.dispatchEvent(new Event("portal:changed"));
+      }
       this.dispatchState();
     }
 
@@ -108,6 +112,7 @@
       if (this.connection?.reader && this.connected && this.fresh && !this.stale) return; // the stream is newer than this response
       await htmx.swap({ sourceElement: this.source, target: this.source, text, swap: "none" });
       this.connection?.reader?.cancel(); // force a reconnect: a resumed stream would send only changes since its last frame
+      document.body.dispatchEvent(new Event("portal:changed"));
       this.heardAt = this.pollSucceededAt = Date.now();
       this.stale = false;
       this.dispatchState();

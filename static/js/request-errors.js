@@ -1,7 +1,7 @@
 // Shows a single error banner at the top of the page when an htmx request fails.
 {
   const banner = document.querySelector("[data-request-banner]");
-  const BACKGROUND_TRIGGERS = ["every", "load", "portal:refresh"]; // not user-initiated; live-indicator.js reports staleness
+  const BACKGROUND_TRIGGERS = ["every", "load", "portal:refresh", "portal:changed"]; // not user-initiated; live-indicator.js reports staleness
   let outcomeUnknown = false; // a failed write may have been applied; only a reload clears this
 
   function showError(ctx, prefix = "") {

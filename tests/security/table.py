@@ -676,6 +676,7 @@ ROLLBACKS = {
     "rollbacks:workers": INTERNAL_ONLY,
     "rollbacks:actions": INTERNAL_ONLY,
     "rollbacks:health": INTERNAL_ONLY,
+    "rollbacks:run_log": INTERNAL_ONLY,
     "rollbacks:plan": INTERNAL_ONLY,
     "rollbacks:changes": INTERNAL_ONLY,
     "rollbacks:decision": INTERNAL_ONLY,

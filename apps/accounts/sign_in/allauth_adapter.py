@@ -112,7 +112,7 @@ def is_local_path(url: str) -> bool:
     return bool(url) and url.startswith("/") and url_has_allowed_host_and_scheme(url, allowed_hosts=None)
 
 
-def get_next_url(request: HttpRequest) -> str:
-    """Return the `next` parameter if it is a local path, otherwise the overview's."""
+def get_next_url(request: HttpRequest, default: str = "") -> str:
+    """Return the `next` parameter if it is a local path, otherwise `default` or the overview's."""
     next_url = request.POST.get("next") or request.GET.get("next", "")
-    return next_url if is_local_path(next_url) else reverse("incidents:home")
+    return next_url if is_local_path(next_url) else default or reverse("incidents:home")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse, QueryDict
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -16,6 +16,7 @@ from apps.accounts.permissions import may
 from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
+from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
@@ -26,7 +27,7 @@ from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import build_section
 from apps.approvals.requests.queries import keep_one_per_decision, list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
-from apps.approvals.views.forms import VoteForm
+from apps.approvals.views.forms import VoteForm, read_submitted_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
 
@@ -77,7 +78,6 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
     """Return the context of `approvals/_decision_card.html`, restoring input saved before a reauthentication."""
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
-    pending_form = pop_pending_form(request, vote_url) or QueryDict()
     own_vote = next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None)
     # A control change weakens a safeguard, such as a role or a rule, and so needs a second person's approval.
     is_control_change = approval_request.kind == control_changes.REQUEST_KIND
@@ -90,11 +90,10 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
         "own_vote": own_vote,
         "has_recent_sign_in": has_recent_sign_in(request),
         "may_withdraw_request": is_control_change and is_requester,
-        "submitted": {
-            "accepts": pending_form.getlist("accepts"),
-            "confirm": pending_form.get("confirm", ""),
-            "note": pending_form.get("note", ""),
-        },
+        "submitted": read_submitted_vote(pop_pending_form(request, vote_url)),
+        "id_prefix": "vote",
+        "can_approve": bool(permission),
+        "can_reject": bool(permission),
     }
 
 
@@ -116,7 +115,7 @@ def confirm_own_request(request: Request, pk: UUID) -> HttpResponse:
     """Confirm a request that the user made in chat. Like making it in the portal, this needs no reauthentication."""
     approval_request = confirm_request(get_approval_request(request, pk), by=request.person)
     messages.info(request, "Request confirmed.")
-    return redirect(reverse("approvals:detail", args=[approval_request.pk]))
+    return redirect(get_next_url(request, default=reverse("approvals:detail", args=[approval_request.pk])))
 
 
 @require_POST
@@ -125,7 +124,7 @@ def withdraw_vote(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     lifecycle.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
     messages.info(request, "Your decision was withdrawn. You can approve or reject again.")
-    return redirect(reverse("approvals:detail", args=[approval_request.pk]))
+    return redirect(get_next_url(request, default=reverse("approvals:detail", args=[approval_request.pk])))
 
 
 @require_POST

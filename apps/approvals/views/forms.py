@@ -10,6 +10,7 @@ from typing import Any
 
 from django import forms
 from django.core.validators import RegexValidator
+from django.http import QueryDict
 
 from apps.approvals.ballot import Ballot
 from apps.core.forms import clean_or_raise
@@ -86,3 +87,15 @@ class BreakGlassStartForm(AcceptanceForm):
 
     content_hash = forms.CharField(required=False, strip=False)
     reason = forms.CharField(required=False, strip=False)
+
+
+def read_submitted_vote(data: QueryDict | None) -> Ballot:
+    """Return the values that refill a vote form, without validating them."""
+    data = data or QueryDict()
+    return Ballot(
+        decision=data.get("decision", ""),
+        content_hash="",
+        note=data.get("note", ""),
+        accepts=data.getlist("accepts"),
+        confirm=data.get("confirm", ""),
+    )

@@ -51,7 +51,7 @@ def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step])
         reason = f"Step {first_position} failed"
     elif rollback.state == RollbackState.FAILED or has_blocking_failure:
         slug = plan.get("if_it_fails", "")
-        reason = "This run failed"
+        reason = "This run failed" if rollback.state == RollbackState.FAILED else "A step did not complete"
     else:
         return None
     if not slug:

@@ -107,6 +107,15 @@ class FailureSummary:
         return f"{self.title}: {self.step.name}"
 
     @property
+    def is_error(self) -> bool:
+        """Whether something is known to have failed, as opposed to being unknown, awaited or cancelled."""
+        return self.kind in {StopKind.FAILED, StopKind.UNDO_FAILED}
+
+    @property
+    def provider_name(self) -> str:
+        return registry.get_provider(self.step.provider).name if self.step.provider else ""
+
+    @property
     def attempt_groups(self) -> list[AttemptGroup]:
         return group_attempts(self.step.attempts.all())
 
@@ -184,7 +193,7 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         attempt_count=len(attempts),
         changes=changes,
         not_run=[other.position for other in steps if other.state == StepState.PENDING and not has_run(other)],
-        live_version=_get_live_version(rollback, plan, changes),
+        live_version=get_live_version(rollback, plan, changes),
         cancellation=_describe_cancellation(rollback),
     )
 
@@ -301,7 +310,7 @@ def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:
     return replacement.operator_message if replacement else causes.get_advice(cause)
 
 
-def _get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[Change]) -> str:
+def get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[Change]) -> str:
     """Return the last known live version, unless an unconfirmed step of the run may have replaced it."""
     traffic_step_positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
     unconfirmed_effects = {Effect.UNKNOWN, Effect.PARTIAL, Effect.MANUAL}

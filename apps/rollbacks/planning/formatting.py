@@ -3,91 +3,46 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
 from apps.approvals.rules.slots import format_approvers
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models import Deployment
-from apps.deployments.targets.availability import get_stored_availability
 from apps.playbooks.printing.elements import instructions_to_text
 from apps.providers import registry
-from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import schema_compatibility
-from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
+from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, StepSpec
 from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
 from rollback_portal.sdk.durations import format_duration
 
 
-def build_version_box(deployment: Deployment | None, label: str, *, is_target: bool = False) -> dict[str, object]:
-    """Return the `parts/_version_box.html` context for one side of from → to."""
-    if deployment is None:
-        return {"label": label, "version": "unknown", "note": "no live release recorded"}
-    context: dict[str, object] = {
-        "label": label,
-        "version": deployment.version,
-        "commit": deployment.commit[:12],
-        "summary": deployment.summary,
-        "who": deployment.author,
-        "when": deployment.deployed_at,
-        "deployment": deployment.reference,
-    }
-    if is_target and deployment.checked_at and get_stored_availability(deployment).usable:
-        context["checked"] = "available"
-    return context
+@dataclass(frozen=True)
+class DatabaseImpact:
+    """A plan's effect on the database. `mark` is a state of the "finding" marks."""
+
+    mark: str
+    label: str
 
 
-def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str, object]]:
-    """Return the summary cells: who is affected, what data is lost, and the effect on the database."""
-    return [
-        {
-            "icon": "users",
-            "label": "Affected",
-            "fact": rollback.service.audience or "All users",
-            "text": f"{rollback.service.slug} · {rollback.environment.name}",
-        },
-        _build_data_loss_cell(plan["losses"]),
-        _build_database_cell(plan),
-    ]
-
-
-def _build_data_loss_cell(losses: list[str]) -> dict[str, object]:
-    """Return the summary cell for data loss. Its headline is the first sentence of the most serious loss."""
-    if not losses:
-        return {"icon": "shield-check", "label": "Data loss", "fact": "None", "text": "no step deletes data"}
-    fact, _, remainder = losses[0].partition(". ")
-    detail_text = f"and {len(losses) - 1} more, listed below" if len(losses) > 1 else remainder
-    return {
-        "icon": "triangle-alert",
-        "label": "Data loss",
-        "fact": fact.rstrip("."),
-        "text": detail_text,
-        "tone": "warning",
-    }
-
-
-def _build_database_cell(plan: PlanDocument) -> dict[str, object]:
-    """Return the summary cell for the plan's effect on the database, reporting the most serious effect."""
+def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
+    """Return the plan's most serious effect on the database."""
     if any(overwrites_data(step) for step in plan["steps"]):
-        return {
-            "icon": "triangle-alert",
-            "label": "Data",
-            "fact": "Overwritten by this plan",
-            "text": "see “Cannot be undone” below",
-            "tone": "warning",
-        }
+        return DatabaseImpact("warn", "Overwritten by this plan")
 
-    schema_verdict = schema_compatibility.get_plan_verdict(plan)
-    data_positions = [step["position"] for step in plan["steps"] if _can_write_data(step)]
-    if schema_verdict and schema_verdict["fit"] == schema_compatibility.Compatibility.UNKNOWN:
-        fact = "Migrations unknown; data may be changed" if data_positions else "Migrations unknown"
-        return {"icon": "database", "label": "Database", "fact": fact, "text": "the target may be incompatible"}
-    if schema_verdict and (schema_verdict["migrations"] or schema_verdict.get("changes")):
-        return _build_schema_cell(schema_verdict, writes_data=bool(data_positions))
-    if data_positions:
-        text = f"by step {data_positions[0]}, whose effects the portal cannot inspect"
-        return {"icon": "database", "label": "Data", "fact": "May be changed", "text": text}
-    return {"icon": "database", "label": "Data", "fact": "Not changed", "text": "no step writes to a database"}
+    verdict = schema_compatibility.get_plan_verdict(plan)
+    may_write_data = any(_can_write_data(step) for step in plan["steps"])
+    if verdict and verdict["fit"] == schema_compatibility.Compatibility.UNKNOWN:
+        label = "Migrations unknown, data may be changed" if may_write_data else "Migrations unknown"
+        return DatabaseImpact("unknown", label)
+    if verdict and (verdict["migrations"] or verdict.get("changes")):
+        # "met" is true if no incompatibility is known, or if a step of the plan changes the database to resolve it.
+        if not verdict["met"]:
+            return DatabaseImpact("warn", "May be incompatible with the target")
+        if verdict["fit"] == schema_compatibility.Compatibility.SAFE and not may_write_data:
+            return DatabaseImpact("ok", "Compatible")
+        return DatabaseImpact("warn", "Changed by this plan")
+    return DatabaseImpact("warn", "May be changed") if may_write_data else DatabaseImpact("ok", "Not changed")
 
 
 UNRESTRICTED_ACTIONS = frozenset({"dispatch_workflow", "dispatch_unmarked", "request", "send", "set", "run"})
@@ -104,36 +59,6 @@ def _can_write_data(spec: StepSpec) -> bool:
         return True
     # On a connection that stores data, any action counts unless it switches the release.
     return spec["role"] in DATA_ROLES and not spec.get("changes_release")
-
-
-def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, object]:
-    """Summarise whether the older code is compatible with the current database schema."""
-    # "met" is true if no incompatibility is known, or if a step of the plan changes the database to resolve it.
-    has_unresolved_incompatibility = not schema_verdict["met"]
-    if has_unresolved_incompatibility:
-        return {
-            "icon": "triangle-alert",
-            "label": "Database",
-            "fact": "May be incompatible with the target",
-            "text": "breaking change since the target; see below",
-            "tone": "warning",
-        }
-
-    count = len(schema_verdict["migrations"])
-    migrations_text = "1 newer migration" if count == 1 else f"{count} newer migrations"
-    is_compatible = schema_verdict["fit"] == schema_compatibility.Compatibility.SAFE
-    if schema_verdict.get("changes"):  # found in the database itself, as opposed to declared migrations
-        text = "the schema has changed since the target; see below"
-    elif is_compatible:
-        text = f"{migrations_text}: additive only"
-    else:
-        text = f"{migrations_text}: the target requires the database step"
-    return {
-        "icon": "database",
-        "label": "Database",
-        "fact": "Compatible with the target" if is_compatible and not writes_data else "Changed by this plan",
-        "text": text,
-    }
 
 
 def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, Any]:

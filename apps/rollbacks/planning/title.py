@@ -1,4 +1,4 @@
-"""Builds a plan's title from its action, object, value and environment: "Roll back portal to v2.30.4 in eu".
+"""Builds a plan's title from its action, environment and value: "Roll back Portal production to v2.30.4".
 
 A plan with several effects is named after the most serious: data, then the release, a variable, code, another
 deployment, flags, the cache.
@@ -33,39 +33,41 @@ TITLE_COMMIT_LENGTH = 12
 
 @dataclass(frozen=True)
 class Title:
-    """`full` names the run everywhere; `short` follows a verb on a button: "Approve" "rollback to …"."""
+    """`full` names the run everywhere; `short` follows a verb on a button: "Approve" "rollback of …"."""
 
     full: str
     short: str
 
 
-def build_title(plan: PlanDocument, playbook_name: str, zone: tzinfo, environment_name: str) -> Title:
-    """Return a plan's title, with times formatted in `zone`. Both forms name the service and the environment."""
-    action = _build_action_title(plan, playbook_name, zone)
-    return Title(
-        full=_append_suffix(action.full, f" in {environment_name}"),
-        short=f"{action.short} for {plan['service']['slug']} in {environment_name}",
-    )
+def build_title(plan: PlanDocument, playbook_name: str, zone: tzinfo, subject: str) -> Title:
+    """Return a plan's title, with times in `zone`. Both forms contain `subject`, the service and its environment."""
+    title = _build_action_title(subject, plan, playbook_name, zone)
+    shortened = title.full[:MAX_TITLE_LENGTH]
+    if subject not in shortened:
+        shortened = _append_suffix(title.full, f" on {subject}")
+    return Title(shortened, title.short)
 
 
 def build_run_title(rollback: Rollback, plan: PlanDocument) -> Title:
     """Build a run's current title. The stored one may use older wording or a former name of the environment."""
     zone = get_organisation_time_zone(rollback.organisation)
-    return build_title(plan, rollback.revision.playbook.name, zone, rollback.environment.name)
+    return build_title(
+        plan, rollback.revision.playbook.name, zone, f"{rollback.service.name} {rollback.environment.name}"
+    )
 
 
 def format_step_request_title(rollback: Rollback, text: str) -> str:
-    """Return the title of an approval request about one step: "Skip step 2: Clear the cache (portal in eu)"."""
-    return _append_suffix(text, f" ({rollback.service.slug} in {rollback.environment.name})")
+    """Return the title of an approval request about one step: "Skip step 2: Clear the cache (Portal eu)"."""
+    return _append_suffix(text, f" ({rollback.service.name} {rollback.environment.name})")
 
 
 def format_environments(environments: Sequence[Environment], total_count: int) -> str:
-    """Name environments by service, and count the rest: "api in eu and us, web in eu and 2 more environments"."""
+    """Name environments by service, and count the rest: "API eu and us, Web eu and 2 more environments"."""
     named_environments = environments[:MAX_NAMED_ENVIRONMENTS]
     names_by_service: dict[str, list[str]] = defaultdict(list)
     for environment in named_environments:
-        names_by_service[environment.service.slug].append(environment.name)
-    text = ", ".join(f"{service} in {join_names(names, 'and')}" for service, names in names_by_service.items())
+        names_by_service[environment.service.name].append(environment.name)
+    text = ", ".join(f"{service} {join_names(names, 'and')}" for service, names in names_by_service.items())
     unnamed_count = total_count - len(named_environments)
     if not unnamed_count:
         return text
@@ -83,24 +85,23 @@ def _append_suffix(text: str, suffix: str) -> str:
     return text[: MAX_TITLE_LENGTH - len(suffix)] + suffix
 
 
-def _build_action_title(plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
+def _build_action_title(subject: str, plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
     """Name the plan after its most serious effect, or else after its playbook."""
-    service = plan["service"]["slug"]
     action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
     return (
-        _build_data_title(service, action_steps, zone)
-        or _build_gitops_title(service, action_steps)
-        or _build_release_title(service, plan)
-        or _build_variable_title(service, action_steps, plan["target"])
-        or _build_code_title(service, action_steps)
-        or _build_deployment_title(service, action_steps, playbook_name)
-        or _build_flags_title(service, action_steps)
-        or _build_cache_title(service, action_steps)
-        or Title(f"{playbook_name} on {service}", playbook_name)
+        _build_data_title(subject, action_steps, zone)
+        or _build_gitops_title(subject, action_steps)
+        or _build_release_title(subject, plan)
+        or _build_variable_title(subject, action_steps, plan["target"])
+        or _build_code_title(subject, action_steps)
+        or _build_deployment_title(subject, action_steps, playbook_name)
+        or _build_flags_title(subject, action_steps)
+        or _build_cache_title(subject, action_steps)
+        or Title(f"{playbook_name} on {subject}", f"{playbook_name} on {subject}")
     )
 
 
-def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
+def _build_data_title(subject: str, steps: Steps, zone: tzinfo) -> Title | None:
     """Return a title for a plan that overwrites data, or None. It names the restore point, or else the step."""
     destructive_steps = [step for step in steps if overwrites_data(step)]
     for step in destructive_steps:
@@ -109,28 +110,28 @@ def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
             if preview["lost_from"]:
                 restore_point = datetime.fromisoformat(preview["lost_from"])
                 restore_time = _format_time(restore_point.astimezone(zone))
-                return Title(f"Restore {service} data to {restore_time}", f"restore to {restore_time}")
+                return Title(f"Restore {subject} data to {restore_time}", f"restore of {subject}")
     if not destructive_steps:
         return None
-    return Title(f"Change {service} data ({destructive_steps[0]['name']})", "data change")
+    return Title(f"Change {subject} data ({destructive_steps[0]['name']})", f"data change on {subject}")
 
 
-def _build_gitops_title(service: str, steps: Steps) -> Title | None:
+def _build_gitops_title(subject: str, steps: Steps) -> Title | None:
     resumes_gitops = any(step["action"] == RESUME_GITOPS_ACTION for step in steps)
-    return Title(f"Hand control of {service} back to Git", "sync from Git") if resumes_gitops else None
+    return Title(f"Hand control of {subject} back to Git", f"sync of {subject} from Git") if resumes_gitops else None
 
 
-def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
+def _build_release_title(subject: str, plan: PlanDocument) -> Title | None:
     """Name the version that goes live, if an automated or manual step deploys it."""
     target = plan["target"]
     if not any(_deploys_target(step, target) for step in plan["steps"]):
         return None
     destination = target["version"]
     if plan["kind"] == "forward":
-        return Title(f"Roll {service} forward to {destination}", f"roll-forward to {destination}")
+        return Title(f"Roll {subject} forward to {destination}", f"roll-forward of {subject}")
     if plan.get("configuration_only"):
         destination += " (configuration only)"
-    return Title(f"Roll back {service} to {destination}", f"rollback to {destination}")
+    return Title(f"Roll back {subject} to {destination}", f"rollback of {subject}")
 
 
 def _deploys_target(step: StepSpec, target: DeploymentRef) -> bool:
@@ -139,51 +140,57 @@ def _deploys_target(step: StepSpec, target: DeploymentRef) -> bool:
     return can_change_release(step) and _mentions_target(step, target)
 
 
-def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> Title | None:
+def _build_variable_title(subject: str, steps: Steps, target: DeploymentRef) -> Title | None:
     """Return the full and short title for the first step that reverts an environment variable, or None."""
     for step in steps:
         if get_standard_name(step["action"]) == "roll_back_variable":
             name = step["parameters"]["variable"]
             value = f"its value in {target['version']}" if _mentions_target(step, target) else "its previous value"
-            return Title(f"Revert {name} on {service} to {value}", f"revert of {name}")
+            return Title(f"Revert {name} on {subject} to {value}", f"revert of {name} on {subject}")
     return None
 
 
-def _build_code_title(service: str, steps: Steps) -> Title | None:
+def _build_code_title(subject: str, steps: Steps) -> Title | None:
     """Return the full and short title for the first step that resets a branch or reverts a pull request, or None."""
     for step in steps:
         parameters = step["parameters"]
         if step["action"] == "reset_branch":
             commit = str(parameters["commit"])[:TITLE_COMMIT_LENGTH]
-            return Title(f"Reset the {service} branch to {commit}", f"reset to {commit}")
+            return Title(f"Reset the {subject} branch to {commit}", f"reset of the {subject} branch")
         pull_request = parameters.get("reverts") or parameters.get("pull_request")
         if pull_request:
             # The value may be a URL, in which the last number identifies the pull request.
             numbers = re.findall(r"\d+", str(pull_request))
             number = numbers[-1] if numbers else pull_request
-            return Title(f"Revert #{number} on {service}", f"revert of #{number}")
+            return Title(f"Revert #{number} on {subject}", f"revert of #{number} on {subject}")
     return None
 
 
-def _build_deployment_title(service: str, steps: Steps, playbook_name: str) -> Title | None:
+def _build_deployment_title(subject: str, steps: Steps, playbook_name: str) -> Title | None:
     """Use the playbook's name if something other than the target is deployed, rather than a lesser effect."""
-    return Title(f"{playbook_name} on {service}", playbook_name) if any(map(can_change_release, steps)) else None
+    return (
+        Title(f"{playbook_name} on {subject}", f"{playbook_name} on {subject}")
+        if any(map(can_change_release, steps))
+        else None
+    )
 
 
-def _build_flags_title(service: str, steps: Steps) -> Title | None:
+def _build_flags_title(subject: str, steps: Steps) -> Title | None:
     """Return a title for the first step that turns feature flags on or off, or None. Its "parts" are the flags."""
     for step in steps:
         if step["action"] in FLAG_STATE_BY_ACTION and step["parts"]:
             flags = step["parts"]
             flags_text = f"flag {flags[0]}" if len(flags) == 1 else f"{len(flags)} flags"
             flag_state = FLAG_STATE_BY_ACTION[step["action"]]
-            return Title(f"Turn {flag_state} {flags_text} on {service}", f"turning {flag_state} {flags_text}")
+            return Title(
+                f"Turn {flag_state} {flags_text} on {subject}", f"turning {flag_state} {flags_text} on {subject}"
+            )
     return None
 
 
-def _build_cache_title(service: str, steps: Steps) -> Title | None:
+def _build_cache_title(subject: str, steps: Steps) -> Title | None:
     clears_cache = any(step["action"] in {"delete_prefix", "flush"} for step in steps)
-    return Title(f"Clear the {service} cache", "cache purge") if clears_cache else None
+    return Title(f"Clear the {subject} cache", f"cache purge on {subject}") if clears_cache else None
 
 
 def _format_time(local_time: datetime) -> str:

@@ -1,10 +1,10 @@
-"""Builds the step rows of the run page: state, timings, attempts, status indicators, readings and log."""
+"""Builds the step rows of the run page: state, timings, attempts, readings and log."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
-from datetime import datetime, timedelta
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import NamedTuple
 
 from django.core.exceptions import ObjectDoesNotExist
@@ -31,28 +31,12 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
-from apps.rollbacks.stored_types import Indicator
 from apps.rollbacks.verification import hold_time, row_counts
 
 MAX_LOG_LINES = 40
 MAX_VERSION_LOOKUPS = 50  # recent releases shown by version
 MIN_REFERENCE_LENGTH = 6  # a shorter reference could match ordinary text
 READING_MARKS = {"done": "passed", "running": "running", "failed": "failed"}
-INDICATOR_STATES = {
-    "done": "lit",
-    "running": "under_way",
-    "unknown": "cannot_tell",
-    "failed": "disproved",
-    "waiting": "not_yet",
-}
-# The title, state and text of the response indicator when the latest attempt was not accepted.
-RESPONSE_INDICATORS: dict[str, tuple[str, str, str]] = {
-    AttemptState.REJECTED: ("Rejected", "disproved", "by {provider}"),
-    AttemptState.NOT_SENT: ("Not sent", "disproved", "did not reach {provider}"),
-    AttemptState.RECONCILED_NOT_APPLIED: ("Failed", "disproved", "confirmed as not applied"),
-    AttemptState.AMBIGUOUS: ("Unconfirmed", "cannot_tell", "no conclusive response from {provider}"),
-    AttemptState.CONFLICT: ("Unconfirmed", "cannot_tell", "no conclusive response from {provider}"),
-}
 DIRECTIONS = {"→": "sent", "←": "answered"}
 EXPANDED_STATES = STEP_IN_PROGRESS_STATES | STUCK_STEP_STATES
 
@@ -65,7 +49,8 @@ def build_step_rows(
     jobs: Mapping[int, StepJobs],
 ) -> list[dict[str, object]]:
     """Return the `parts/_step_row.html` context for each step. The steps' attempts should be prefetched."""
-    logs = _load_logs(rollback)
+    current_positions = [step.position for step in steps if step.state in EXPANDED_STATES]
+    logs = load_logs(rollback, current_positions)  # the other logs are loaded when their rows are opened
     return [
         {
             **_build_row(rollback, step, spec, logs[step.position]),
@@ -96,23 +81,6 @@ def replace_references(text: str, environment: Environment) -> str:
         if len(reference) >= MIN_REFERENCE_LENGTH:  # a shorter one could match ordinary text
             text = text.replace(reference, version)
     return text
-
-
-def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, object]] | None:
-    """Return an action step's three status indicators, or None if nothing was requested yet."""
-    if step.kind != "action" or not step.indicators:
-        return None
-    final_label = "Serving" if step.role == "hosting" else "Applied"
-    requested = _build_indicator(step, rollback, "Requested", "requested")
-    response = _build_indicator(step, rollback, "Accepted", "accepted")
-    result = _build_indicator(step, rollback, final_label, "serving")
-
-    latest = _get_latest_attempt(step)
-    if latest and latest.state in RESPONSE_INDICATORS:  # the provider did not accept the latest attempt
-        name, state, text = RESPONSE_INDICATORS[latest.state]
-        provider = registry.get_provider(step.provider).name
-        response = {"name": name, "state": state, "text": text.format(provider=provider), "at": None}
-    return [requested, response, result]
 
 
 def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
@@ -188,17 +156,20 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
 
     row: dict[str, object] = {
         "line": _format_summary(rollback, step, spec),
-        "to_do": spec["instructions"] if step.kind == "human" and is_expanded else "",
+        "result": _format_result(rollback, step, spec),
+        "attempts": _format_attempts(step),
+        "parts": ", ".join(filter(None, spec.get("parts", []))),
+        "executor": get_executor_name(spec),
         "used": elapsed_seconds,
         "usual": step.typical_seconds,
-        "limit": step.timeout_seconds,
         "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,  # for a running timer
-        "open": is_expanded,
-        "lamps": build_indicators(step, rollback),  # progress indicators: requested, accepted, serving
+        "is_current": is_expanded,
+        "open": in_progress and step.kind != "human",
         "proofs": result_lines,
         "counts": counts,
         "log": log,
-        "log_label": f"Request log for step {step.position}",
+        "log_url": reverse("rollbacks:run_log", args=[rollback.pk]) if step.started_at else "",
+        "attempt_count": len(step.attempts.all()),
         "support": get_support_url(step),
     }
 
@@ -240,38 +211,53 @@ def _build_approval_fields(
     if not approvers:
         return {}
     lines = {
-        StepApprovalState.NEEDED: f"requires approval from {approvers}",
-        StepApprovalState.ASKED: f"waiting for approval from {approvers}",
-        StepApprovalState.GRANTED: f"approved by {approvers}",
+        StepApprovalState.NEEDED: f"Requires approval from {approvers}",
+        StepApprovalState.ASKED: f"Waiting for approval from {approvers}",
+        StepApprovalState.GRANTED: f"Approved by {approvers}",
         StepApprovalState.REFUSED: step.message,
     }
     state_labels = {StepApprovalState.ASKED: "Waiting for approval", StepApprovalState.REFUSED: "Rejected"}
     approval_state = StepApprovalState(step.agreement)
     return {
-        "line": f"{get_executor_name(spec)} · {lines[approval_state]}",
+        "result": lines[approval_state],
+        "line": lines[approval_state],
         "word": state_labels.get(approval_state, ""),
     }
 
 
 def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
-    """Return the one-line summary under a step's name: who runs it, its resources ("parts"), attempts and message."""
-    segments = [get_executor_name(spec)]
-    named_parts = [part for part in spec.get("parts", []) if part]
-    if named_parts:
-        segments.append(", ".join(named_parts))
-    if attempt_text := _format_attempts(step):
-        segments.append(attempt_text)
-    if step.compensated:
-        segments.append("undone")
-    elif step.undo_until:
-        segments.append("undo requested, not yet verified")
+    """Return the first line of a step's details: what it will do, or what happened."""
     if step.state == StepState.PENDING:
-        segments.append(format_with_versions(describe_step(spec), rollback))
-    elif step.state == StepState.RUNNING and step.kind == "human":
-        segments.append(spec.get("expect", ""))  # the result that the operator should see
-    elif step.message and step.state not in STEP_IN_PROGRESS_STATES:
-        segments.append(format_with_versions(step.message, rollback))
-    return " · ".join(filter(None, segments))
+        return format_with_versions(describe_step(spec), rollback)
+    if step.state in STEP_IN_PROGRESS_STATES:
+        return spec.get("expect", "")  # the result that the operator of a manual step should see
+    return format_with_versions(_describe_purge(step) or step.message, rollback)
+
+
+def _describe_purge(step: Step) -> str:
+    """Return what a completed cache step deleted. Its own message says only that nothing is left."""
+    if step.role != "cache" or step.state != StepState.SUCCEEDED or is_marked_done(step):
+        return ""
+    attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
+    return " ".join(attempt.message for attempt in attempts if attempt.state == AttemptState.SUCCEEDED)
+
+
+def _format_result(rollback: Rollback, step: Step, spec: StepSpec) -> str:
+    """Return the short result beside a step's name, or "" if its status says enough."""
+    if step.compensated:
+        return "Undone"
+    if step.undo_until:
+        return "Undo requested, not yet verified"
+    if step.state in STUCK_STEP_STATES and step.cause and step.cause["status"]:
+        return f"{step.cause['status']} from {get_executor_name(spec)}"
+    if step.kind != "action" or step.state != StepState.SUCCEEDED or is_marked_done(step):
+        return ""
+    change = get_step_change(step, spec)
+    if change.effect == Effect.UNCHANGED:
+        return "No change needed"
+    if spec.get("serves_traffic"):
+        return f"Switched to {rollback.target.version}"
+    return _describe_purge(step) or ", ".join(change.parts)
 
 
 def _get_latest_attempt(step: Step) -> Attempt | None:
@@ -289,42 +275,10 @@ def _format_attempts(step: Step) -> str:
         apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
         attempts_by_number = {attempt.number: attempt for attempt in apply_attempts if attempt.part == latest.part}
         first_attempt = attempts_by_number[1]
-        return f"attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
+        return f"Attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
     if step.state in STEP_IN_PROGRESS_STATES:
-        return f"attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
+        return f"Attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
     return ""
-
-
-def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, object]:
-    """Return the progress indicator labelled `name` for an action's phase `key`: requested, accepted or serving."""
-    indicator = step.indicators.get(key) or Indicator(state="waiting", text="", at="")
-    state = INDICATOR_STATES.get(indicator["state"], "not_yet")
-    if indicator["state"] != "done":
-        text = _format_pending_indicator(step, rollback, key, indicator.get("text", ""))
-        return {"name": name, "state": state, "text": text, "at": None}
-    done_at = datetime.fromisoformat(indicator["at"]) if indicator.get("at") else None
-    return {"name": name, "state": state, "text": _format_done_indicator(step, key), "at": done_at}
-
-
-def _format_done_indicator(step: Step, key: str) -> str:
-    """Return the caption of an action's completed phase (`key`). The template appends the time: "sent 14:02"."""
-    verified, total = count_verified(step)  # locations, such as domains, at which the change is checked
-    serving_text = "verified"
-    if total > 1 and verified == total:
-        serving_text = f"all {total} verified,"
-    provider = registry.get_provider(step.provider).name
-    captions = {"requested": "sent", "accepted": f"by {provider}", "serving": serving_text}
-    return captions[key]
-
-
-def _format_pending_indicator(step: Step, rollback: Rollback, key: str, text: str) -> str:
-    """Return the caption of an unfinished phase, `key`: "requested", "accepted" or "serving". `text` is its detail."""
-    verified, total = count_verified(step)  # locations, such as domains, at which the change is checked
-    if key == "serving" and total > 1:
-        return f"{verified} of {total} verified"
-    if text:
-        return format_with_versions(text, rollback)
-    return "not reached" if rollback.state in FINAL_STATES or step.state in STUCK_STEP_STATES else "pending"
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:
@@ -345,9 +299,7 @@ def _build_timeout_fields(step: Step) -> dict[str, object]:
     since = step.applied_at or step.started_at
     if since is None or not step.timeout_seconds:
         return {}
-    consequence = (
-        "and then fails." if step.kind == "check" else "and then requires a decision. No request is sent twice."
-    )
+    consequence = "and then fails." if step.kind == "check" else "and then requires a decision."
     return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.timeout_seconds)}
 
 
@@ -360,7 +312,6 @@ def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
     fields: dict[str, object] = {
         "since": in_flight.intended_at,  # the start of the attempt
         "most": timeout_seconds,  # shown as text
-        "limit": timeout_seconds,  # scales the progress bar
         "gives_up": "and is then aborted. An operator must review the step before any retry.",  # follows the deadline
         "gives_up_at": in_flight.send_before,
     }
@@ -385,12 +336,15 @@ def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
     return {"url": url, "link": f"Open in {planned_step.provider.name}"} if url.startswith("https://") else {}
 
 
-def _load_logs(rollback: Rollback) -> dict[int, list[dict[str, object]]]:
-    """Return each step's latest log lines, oldest first. One query, or none before the run is approved."""
-    if rollback.approved_at is None:
+def load_logs(
+    rollback: Rollback, positions: Sequence[int], limit: int = MAX_LOG_LINES
+) -> dict[int, list[dict[str, object]]]:
+    """Return the latest log lines of the steps at `positions`, oldest first. At most one query."""
+    if not positions:
         return defaultdict(list)
     recency_rank = Window(RowNumber(), partition_by=[F("position")], order_by=F("number").desc())
-    lines = LogLine.objects.filter(rollback=rollback).annotate(age=recency_rank).filter(age__lte=MAX_LOG_LINES)
+    lines = LogLine.objects.filter(rollback=rollback, position__in=positions)
+    lines = lines.annotate(age=recency_rank).filter(age__lte=limit)
     logs: dict[int, list[dict[str, object]]] = defaultdict(list)
     for line in lines.order_by("number"):
         direction = DIRECTIONS.get(line.direction, "")

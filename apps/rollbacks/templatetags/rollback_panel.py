@@ -4,11 +4,31 @@ from __future__ import annotations
 
 from django import template
 
+from apps.approvals.views.forms import read_submitted_vote
+from apps.core.exceptions import ForbiddenError, NotFoundError
+from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.views.panel import PanelOptions, build_panel_context, pop_saved_ballot
+from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 register = template.Library()
 
 
-@register.inclusion_tag("rollbacks/_panel.html")
-def rollback_panel(rollback: Rollback) -> dict[str, object]:
-    return {"rollback": rollback}
+@register.inclusion_tag("rollbacks/_panel.html", takes_context=True)
+def rollback_panel(context: template.RequestContext, rollback: Rollback) -> dict[str, object]:
+    """Render the viewer's approval, progress or outcome panel, or nothing if they may not see the rollback.
+
+    Use it outside streamed fragments. The panel reloads itself after each frame of the page's stream and every ten
+    seconds, keeping typed text and open dialogs. Its forms return to the incident.
+    """
+    request = context["request"]
+    try:
+        rollback = get_rollback_or_404(request, rollback.pk)
+    except (ForbiddenError, NotFoundError):
+        return {}
+    options = PanelOptions(get_survivor(rollback.incident).get_absolute_url(), rollback.plan_hash, is_embedded=True)
+    return {
+        **build_panel_context(request, rollback, options),
+        "request": request,
+        "submitted": read_submitted_vote(pop_saved_ballot(request, rollback)),
+    }

@@ -12,8 +12,6 @@ from apps.rollbacks.views.advice import advice_fragment, advice_page, create_cho
 from apps.rollbacks.views.commits import code_changes_fragment, code_changes_preview
 from apps.rollbacks.views.dry_run import dry_run_page
 from apps.rollbacks.views.pages import (
-    actions_fragment,
-    ballot_fragment,
     health_fragment,
     plan_json,
     progress_fragments,
@@ -21,16 +19,16 @@ from apps.rollbacks.views.pages import (
     rollback_list,
     rollback_log,
     rollback_stream,
+    run_log,
     worker_status_fragment,
 )
+from apps.rollbacks.views.panel import panel_fragment
 from apps.rollbacks.views.proposal import new_rollback, roll_forward
 from apps.rollbacks.views.step import create_decision, readings_fragment, step_decision
 
 __all__ = [
-    "actions_fragment",
     "advice_fragment",
     "advice_page",
-    "ballot_fragment",
     "code_changes_fragment",
     "code_changes_preview",
     "create_approval",
@@ -43,6 +41,7 @@ __all__ = [
     "dry_run_page",
     "health_fragment",
     "new_rollback",
+    "panel_fragment",
     "plan_changes",
     "plan_json",
     "progress_fragments",
@@ -52,6 +51,7 @@ __all__ = [
     "rollback_list",
     "rollback_log",
     "rollback_stream",
+    "run_log",
     "severity_suggestion",
     "step_decision",
     "worker_status_fragment",

@@ -8,26 +8,23 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
-from apps.accounts.visibility import get_visibility
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
-from apps.incidents.labels import build_run_header_context
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Plan, Rollback
 from apps.rollbacks.planning.difference import compare_plans
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.views.forms import PlanVoteForm
-from apps.rollbacks.views.viewer_context import build_viewer_context, get_rollback_or_404
-from apps.timeline.live import stream
+from apps.rollbacks.views.panel import build_page_context, get_return_url
+from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 
 @sensitive_post_parameters("password")
@@ -43,7 +40,7 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
         return _render_with_error(request, rollback, error_message, "note")
     if password_error := verify_inline_password(request):
         return _render_with_error(request, rollback, f"{password_error} Your decision was not recorded.", "password")
-    require_recent_sign_in(request, next_url=get_detail_url(rollback))
+    require_recent_sign_in(request, next_url=get_return_url(request, rollback))
     try:
         commands.submit_ballot(rollback, ballot, by=request.person)
     except StaleRequestError as error:
@@ -54,7 +51,7 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
         return _render_with_error(
             request, rollback, f"{error.message} Your approval was not recorded.", str(error.extra.get("field", ""))
         )
-    return redirect(get_detail_url(rollback))
+    return redirect(get_return_url(request, rollback))
 
 
 def _redirect_to_group(request: Request, group: RollbackGroup) -> HttpResponse:
@@ -67,8 +64,8 @@ def _render_with_error(
 ) -> HttpResponse:
     """Render the page again with the error and the submitted values."""
     messages.error(request, error_message)
-    context = build_viewer_context(request, get_rollback_or_404(request, rollback.pk), request.POST)
-    context = {**context, "error_field": field, "cursor": stream.get_latest_seq(rollback.organisation_id)}
+    context = build_page_context(request, get_rollback_or_404(request, rollback.pk))
+    context["error_field"] = field
     return render(request, "rollbacks/detail.html", context, status=status)
 
 
@@ -88,7 +85,6 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
         "rollback": rollback,
         "viewed_hash": viewed_hash,
         "is_same_plan": is_same_plan,
-        "strip": build_run_header_context(rollback.incident, get_visibility(request.person)),  # the incident header
         **diff,
     }
     return render(request, "rollbacks/changed.html", context, status=status)
@@ -119,7 +115,7 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
     proposal_input, draft = proposals.prepare_replan(rollback, by=request.person)
     replanned = proposals.replan(rollback, proposal_input, draft)
     messages.success(request, "Plan updated. Previous approvals were cleared.")
-    return redirect(get_detail_url(replanned))
+    return redirect(get_return_url(request, replanned))
 
 
 @require_POST
@@ -137,7 +133,7 @@ def create_resumption(request: Request, pk: UUID) -> HttpResponse:
         messages.info(
             request, "Approval requested. After a long pause, one more user must approve before the run resumes."
         )
-    return redirect(get_detail_url(rollback))
+    return redirect(get_return_url(request, rollback))
 
 
 @require_POST
@@ -149,8 +145,4 @@ def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
 def _apply_control_action(request: Request, pk: UUID, action: Callable[..., Rollback]) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     action(rollback, by=request.person, reason=ReasonForm(request.POST).get_reason())
-    return redirect(get_detail_url(rollback))
-
-
-def get_detail_url(rollback: Rollback) -> str:
-    return reverse("rollbacks:detail", args=[rollback.pk])
+    return redirect(get_return_url(request, rollback))

@@ -22,17 +22,19 @@ from apps.incidents.labels import get_label
 from apps.rollbacks.api.log import build_log_csv_response, get_log_queryset, iter_log_rows, serialize_log_row
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.title import format_environments
-from apps.rollbacks.states import RollbackState
+from apps.rollbacks.progress.steps import load_logs
+from apps.rollbacks.progress.timeline import list_run_entries
 from apps.rollbacks.views import run_page
 from apps.rollbacks.views.forms import FilterForm
+from apps.rollbacks.views.panel import build_page_context
 from apps.rollbacks.views.viewer_context import (
-    build_actions_context,
-    build_viewer_context,
     get_minimal_rollback_or_404,
     get_rollback_or_404,
 )
-from apps.timeline.live import stream
+
+MAX_FULL_LOG_LINES = 500  # per step
 
 
 @require_GET
@@ -76,8 +78,7 @@ def _describe_group_environments(person: Person, runs: Iterable[Rollback]) -> di
 def rollback_detail(request: Request, pk: UUID) -> HttpResponse:
     """The rollback page, which shows the plan for approval, then the run's progress, then its result."""
     run = get_rollback_or_404(request, pk)
-    cursor = stream.get_latest_seq(request.organisation.pk)
-    return render(request, "rollbacks/detail.html", {**build_viewer_context(request, run), "cursor": cursor})
+    return render(request, "rollbacks/detail.html", build_page_context(request, run))
 
 
 @require_GET
@@ -95,46 +96,16 @@ def progress_fragments(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_GET
-def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """The viewer's part of the approval card, reloaded after each change.
-
-    The request includes the hash of the displayed plan. If the plan has changed since, voting is disabled.
-    """
-    run = get_rollback_or_404(request, pk)
-    context = build_viewer_context(request, run)
-    viewed_hash = request.GET.get("plan_hash", "")
-    if viewed_hash and viewed_hash != run.plan_hash:
-        stale_ballot = {
-            "can_vote": False,
-            "is_requester": False,
-            "outdated_hash": viewed_hash,
-            "status_text": "The plan changed while you were reviewing it.",
-        }
-        context["ballot"] = {**context["ballot"], **stale_ballot}
-    return render(request, "rollbacks/_ballot_partials.html", context)
-
-
-@require_GET
 def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """Re-render the worker status and voting form if workers have come or gone. Otherwise respond with 204."""
+    """Re-render the worker status and the progress if workers have come or gone. Otherwise respond with 204."""
     get_minimal_rollback_or_404(request, pk)  # a cheap access check
     had_workers = request.GET.get("were")  # "1" or "0", as of the page's last render
     has_workers = "1" if count_live_workers() else "0"
     if had_workers == has_workers:
         return HttpResponse(status=204)
-    context = build_viewer_context(request, get_rollback_or_404(request, pk))
+    run = run_page.load_run(get_rollback_or_404(request, pk))
+    context = run_page.build_shared_context(run, get_visibility(request.person))
     return render(request, "rollbacks/_workers_partials.html", context)
-
-
-@require_GET
-def actions_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """The actions available to the viewer, reloaded after each change."""
-    run = get_minimal_rollback_or_404(request, pk)
-    if run.state == RollbackState.AWAITING_APPROVAL:  # the mobile bar shows the ballot, which needs the full context
-        context = build_viewer_context(request, get_rollback_or_404(request, pk))
-    else:
-        context = build_actions_context(request.person, run)
-    return render(request, "rollbacks/_actions_partials.html", context)
 
 
 @require_GET
@@ -146,7 +117,26 @@ def health_fragment(request: Request, pk: UUID) -> HttpResponse:
     run = get_rollback_or_404(request, pk)
     if request.GET.get("state") != run.state:
         return HttpResponse(status=204)
-    return render(request, "rollbacks/_probe_partials.html", run_page.build_shared_context(run))
+    context = run_page.build_shared_context(run_page.load_run(run), get_visibility(request.person))
+    return render(request, "rollbacks/_probe_partials.html", context)
+
+
+@require_GET
+def run_log(request: Request, pk: UUID) -> HttpResponse:
+    """A run's key events and the logs of its steps. With `step`, only that step's log, as a fragment."""
+    run = get_rollback_or_404(request, pk)
+    plan = load_plan(run)
+    positions = {str(spec["position"]): spec["position"] for spec in plan["steps"]}
+    if position := positions.get(request.GET.get("step", "")):
+        return render(request, "parts/_log.html", {"lines": load_logs(run, [position])[position], "name": position})
+    logs = load_logs(run, list(positions.values()), limit=MAX_FULL_LOG_LINES)
+    context = {
+        "rollback": run,
+        "entries": list_run_entries(run, plan),
+        "steps": [{**spec, "log": logs[spec["position"]]} for spec in plan["steps"]],
+        "max_lines": MAX_FULL_LOG_LINES,
+    }
+    return render(request, "rollbacks/run_log.html", context)
 
 
 @require_GET

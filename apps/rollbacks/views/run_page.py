@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from datetime import datetime
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet, prefetch_related_objects
 from django.template.loader import render_to_string
-from django.urls import reverse
 from django.utils import timezone
 
+from apps.accounts.visibility import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
-from apps.checklists.models import Checklist
+from apps.checks.readings import Readings, exceeds_threshold
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin
 from apps.deployments.releases.windows import find_window
@@ -28,12 +27,13 @@ from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
-from apps.rollbacks.changes import Change, Effect, get_changes, group_by_effect
+from apps.rollbacks.changes import get_changes
+from apps.rollbacks.data_loss import list_loss_statuses
 from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
 from apps.rollbacks.engine.run_end import makes_target_live
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
-from apps.rollbacks.interventions.failure_summary import build_summary
+from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
@@ -41,20 +41,18 @@ from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.planning.title import build_run_title, can_change_release
-from apps.rollbacks.progress.chart import ChartData, build_chart
+from apps.rollbacks.progress.chart import build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
     estimate_duration,
     estimate_recovery_at,
     find_step_awaiting_approval,
-    get_recovery_target_at,
 )
-from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
+from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.progress.stages import list_stage_rows
 from apps.rollbacks.progress.steps import build_step_rows, count_verified, format_with_versions
-from apps.rollbacks.progress.timeline import list_run_entries
 from apps.rollbacks.states import (
     ACTIVE_STATES,
     FINAL_STATES,
@@ -67,8 +65,24 @@ from apps.timeline.live import stream
 from apps.timeline.models import Event
 
 
+@dataclass(frozen=True)
+class LoadedRun:
+    """A rollback with its plan and steps, loaded once for all parts of a page."""
+
+    rollback: Rollback
+    plan: PlanDocument
+    steps: list[Step]
+    active_toggles: list[ActiveToggle]  # such as a maintenance page that is still on
+
+
+def load_run(rollback: Rollback) -> LoadedRun:
+    plan = load_plan(rollback)
+    steps = list(rollback.steps.prefetch_related("attempts"))
+    return LoadedRun(rollback, plan, steps, list_active_toggles(rollback, plan, steps))
+
+
 def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Preload the related objects that the rollback page reads."""
+    """Join the related objects that the rollback page reads."""
     return rollbacks.select_related(
         "organisation",
         "incident__service",
@@ -77,6 +91,7 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
         "service",
         "environment__service",
         "environment__freeze_switch",
+        "environment__live",
         "target",
         "previous",
         "requester",
@@ -84,70 +99,118 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
         "plan",
         "revision__playbook",
         "group",
-    ).prefetch_related(*(f"approval_request__{name}" for name in CARD_PREFETCHES))
+    )
 
 
-def build_shared_context(rollback: Rollback) -> dict[str, Any]:
-    """Return the parts of the run page's context that are the same for every viewer with internal access."""
-    now = timezone.now()
-    plan = load_plan(rollback)
-    steps = list(rollback.steps.prefetch_related("attempts"))
+def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, Any]:
+    """Return the parts of the run page's context that are the same for all viewers with this visibility."""
+    rollback = run.rollback
     suspect = rollback.previous if rollback.kind == "rollback" else None  # the release that is being rolled back
-    approval_card = build_card(rollback.approval_request)
+    chart = build_chart(focus_on(rollback.incident, rollback.environment), suspect)
+    status = build_status_context(run, visibility, chart.readings)
+    approval_card = status.get("approval_card") or _load_card(rollback)
     role_labels = approval_card["names"]
-    health = build_chart(focus_on(rollback.incident, rollback.environment), suspect, now)
-    active_toggles = list_active_toggles(rollback, plan, steps)  # such as a maintenance page that is still on
-    changes_release = makes_target_live(rollback)
-    traffic_steps = _list_traffic_steps(steps, plan)
-    blockers = _find_blockers(rollback, steps)
-    recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blockers.reason)
     is_awaiting_votes = rollback.approval_request.state == ApprovalState.OPEN
-    step_rows = build_step_rows(rollback, steps, plan, role_labels, load_step_jobs(plan, steps))
-    reproposal = find_reproposal(rollback, plan)
+    step_rows = []
+    if rollback.approved_at:
+        step_rows = build_step_rows(rollback, run.steps, run.plan, role_labels, load_step_jobs(run.plan, run.steps))
+    alternatives = list_alternatives(
+        rollback,
+        run.plan,
+        chart,
+        status["estimated_duration"],
+        status["healthy_at"],
+        changes_release=status["changes_release"],
+    )
     return {
-        "rollback": rollback,
-        "incident": rollback.incident,
-        "plan": plan,
-        "chart": health,
-        "maintenance_window": find_window(suspect),
-        "before_start": rollback.approved_at is None,
-        "is_active": rollback.state in ACTIVE_STATES,
-        "is_finished": rollback.state in FINAL_STATES,
-        "steps": annotate_cleanup(step_rows, active_toggles),
-        "unavailable_runners": list_awaited_runners(rollback, plan, steps),
-        "active_toggles": active_toggles,
-        "effect_summary": summarise_effects(steps),
-        "uninterruptible_notice": get_uninterruptible_notice(steps, plan),
-        "notification_failure": _get_notification_failure(rollback),
-        "run_ahead": find_run_ahead(rollback, now),
-        "current_step": find_current_step(rollback, steps, active_toggles),
-        "done_step_count": sum(step.is_done for step in steps),
-        "change_count": _format_change_counts(get_changes(steps, plan)),
-        "failure": build_summary(rollback, plan, steps),
-        "stages": list_stage_rows(rollback),
-        "propose_again_url": reproposal.url if reproposal else "",
-        "fallback": find_fallback(rollback, plan, steps),
-        "title": build_run_title(rollback, plan).full,
-        "status_summary": _format_status_summary(rollback, steps, traffic_steps, health, blockers.reason),
-        "rollout_progress": _get_rollout_progress(traffic_steps),
-        "pin": _get_active_pin(rollback),
-        **blockers.context,
-        "forward_url": reverse("rollbacks:roll_forward", args=[rollback.environment_id]),
-        "entries": list_run_entries(rollback, plan),
+        **status,
+        "chart": chart,
+        "maintenance_window": find_window(suspect) if is_awaiting_votes else None,
+        "steps": step_rows,
         "approval_card": approval_card,
         # Tell approvers about safeguards that were recently weakened.
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
-        "step_approval_cards": _list_step_approval_cards(rollback, steps),
-        "checklists": _get_checklists(rollback),
-        "now": now,
-        **_build_plan_context(rollback, plan, steps, role_labels, changes_release=changes_release),
-        "alternatives": list_alternatives(
-            rollback, plan, health, estimate_duration(steps), recovery_at, changes_release=changes_release
-        ),
-        **_build_source_context(rollback, plan, health, changes_release=changes_release),
-        "healthy_at": recovery_at,
-        **_build_rto_context(rollback, now),
+        "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in run.plan["steps"]],
+        "plan_stages": formatting.build_stage_rows(run.plan),
+        "schema_verdict": schema_compatibility.get_plan_verdict(run.plan),
+        "exit_options": formatting.list_exit_options(run.plan),
+        "alternatives": alternatives,
+        **_build_rto_context(rollback),
     }
+
+
+def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readings) -> dict[str, Any]:
+    """Return the facts in a rollback's panel and notices, which its page shares with the incident's page."""
+    rollback = run.rollback
+    now = timezone.now()
+    blockers = _find_blockers(rollback, run.steps)
+    recovery_at = estimate_recovery_at(rollback, run.steps, now, blocker=blockers.reason)
+    reproposal = find_reproposal(rollback, run.plan)
+    incident_label = get_label(rollback.incident, visibility)
+    changes_release = makes_target_live(rollback)
+    # `changes_release` means that the run certainly replaces the release. A build or a manual step only might.
+    may_change_release = changes_release or any(can_change_release(spec) for spec in run.plan["steps"])
+    is_finished = rollback.state in FINAL_STATES
+    phase_context = (
+        _build_progress_context(run, blockers.reason) if rollback.approved_at else _build_review_context(run)
+    )
+    return {
+        "rollback": rollback,
+        "incident": rollback.incident,
+        "incident_label": incident_label,
+        "incident_url": incident_label.url,
+        "plan": run.plan,
+        "title": build_run_title(rollback, run.plan).full,
+        "before_start": rollback.approved_at is None,
+        "is_active": rollback.state in ACTIVE_STATES,
+        "is_finished": is_finished,
+        "changes_release": changes_release,
+        "keeps_release": not may_change_release,
+        "error_percent": None if readings.stale else readings.error_percent,
+        "is_failing": exceeds_threshold(readings, rollback.environment.error_limit_percent),
+        "estimated_duration": estimate_duration(run.steps),
+        "healthy_at": recovery_at,
+        "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
+        "precautions": () if is_finished else get_definition(rollback.revision).safeguards,
+        "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
+        "run_ahead": find_run_ahead(rollback, now),
+        "propose_again_url": reproposal.url if reproposal else "",
+        **blockers.context,
+        **phase_context,
+    }
+
+
+def _load_card(rollback: Rollback) -> dict[str, Any]:
+    prefetch_related_objects([rollback.approval_request], *CARD_PREFETCHES)
+    return build_card(rollback.approval_request)
+
+
+def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
+    """Return how far an approved run has got, and what it has changed."""
+    rollback = run.rollback
+    failure = build_summary(rollback, run.plan, run.steps)
+    losses = list_loss_statuses(run.steps, run.plan)
+    context: dict[str, object] = {
+        "active_toggles": run.active_toggles,
+        "effect_summary": summarise_effects(run.steps),
+        "uninterruptible_notice": get_uninterruptible_notice(run.steps, run.plan),
+        "notification_failure": _get_notification_failure(rollback),
+        "current_step": find_current_step(rollback, run.steps, run.active_toggles),
+        "done_step_count": sum(step.is_done for step in run.steps),
+        "live_version": get_live_version(rollback, run.plan, get_changes(run.steps, run.plan)),
+        "failure": failure,
+        "losses": losses,
+        "incurred_losses": [loss for loss in losses if loss.is_possible],
+        "stages": list_stage_rows(rollback),
+        "fallback": find_fallback(rollback, run.plan, run.steps),
+        "status_summary": _format_status_summary(run, blocker),
+        "pin": _get_active_pin(rollback),
+        "step_approval_cards": _list_step_approval_cards(rollback, run.steps),
+    }
+    if failure:
+        context["step_spec"] = run.plan["steps"][failure.step.position - 1]
+        context["jobs"] = load_step_jobs(run.plan, [failure.step]).get(failure.step.position)
+    return context
 
 
 class Blockers(NamedTuple):
@@ -175,44 +238,16 @@ def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
     return Blockers(blocker, context)
 
 
-def _get_checklists(rollback: Rollback) -> QuerySet[Checklist]:
-    """Return the checklists to show on the rollback's page: those of its incident's runs in the same environment."""
-    survivor = rollback.incident.merged_into
-    if survivor:  # a merge moved the checklists to the surviving incident, so show only this run's
-        checklists = survivor.checklists.filter(rollback_id=rollback.pk)
-    else:
-        runs = Rollback.objects.filter(incident=rollback.incident_id, environment=rollback.environment_id)
-        condition = Q(rollback_id__in=runs.values("pk"))
-        is_primary_environment = rollback.environment_id == rollback.incident.environment_id
-        if is_primary_environment:  # also show the checklists that belong to no run
-            condition |= Q(rollback_id=None)
-        checklists = rollback.incident.checklists.filter(condition)
-    return checklists.prefetch_related("items__completions__person")
-
-
-def _build_plan_context(
-    rollback: Rollback,
-    plan: PlanDocument,
-    steps: list[Step],
-    role_labels: Mapping[str, str],
-    *,
-    changes_release: bool,
-) -> dict[str, object]:
-    """Return the context that presents the plan to approvers, including whether it is out of date."""
+def _build_review_context(run: LoadedRun) -> dict[str, object]:
+    """Return what approvers must know about the plan, including whether it is out of date."""
+    rollback = run.rollback
     is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
     # Set if the target was rolled back or marked bad after planning, so that the plan can no longer be approved.
     new_verdict = describe_new_verdict(rollback) if is_pending else ""
     return {
-        "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]],
-        "target_box": formatting.build_version_box(rollback.target, "To", is_target=True) if changes_release else None,
-        "impact_cells": formatting.build_impact_cells(plan, rollback),
-        "schema_verdict": schema_compatibility.get_plan_verdict(plan),
-        "destructive_previews": formatting.list_destructive_previews(plan),
-        "exit_options": formatting.list_exit_options(plan),
-        "precautions": () if rollback.state in FINAL_STATES else get_definition(rollback.revision).safeguards,
-        "has_manual_steps": any(spec["kind"] == "human" for spec in plan["steps"]),
-        "plan_stages": formatting.build_stage_rows(plan),
-        "estimated_duration": estimate_duration(steps),
+        "approval_card": _load_card(rollback),
+        "database": formatting.describe_database_impact(run.plan),
+        "destructive_previews": formatting.list_destructive_previews(run.plan),
         "findings": [
             {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
         ],
@@ -221,66 +256,16 @@ def _build_plan_context(
     }
 
 
-def _build_source_context(
-    rollback: Rollback, plan: PlanDocument, health: ChartData, *, changes_release: bool
-) -> dict[str, object]:
-    """Return the context for the release that was live when the rollback was planned."""
-    # `changes_release` means that the run certainly replaces it. A build or a manual step only might.
-    may_change_release = changes_release or any(can_change_release(spec) for spec in plan["steps"])
-    keeps_release = not may_change_release
-    label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
-    version_box = formatting.build_version_box(rollback.previous, label)
-    is_before_start = rollback.approved_at is None
-    error_note = _build_error_note(health) if is_before_start else {}
-    return {"keeps_release": keeps_release, "source_box": {**version_box, **error_note}}
-
-
-def _get_source_label(rollback: Rollback, *, changes_release: bool, keeps_release: bool) -> str:
-    """Return the label of the release that was live when the run was planned.
-
-    `changes_release` and `keeps_release` are both False if the effect is uncertain, as with a manual step.
-    """
-    if not changes_release:
-        return "Stays live" if keeps_release else "Live at planning time"
-    if rollback.approved_at is not None:
-        return "From"
-    environment = rollback.environment
-    # The run may roll back from a release that is still being rolled out (`desired`), and not from the live one.
-    is_rolling_out = environment.desired_id and environment.desired_id == rollback.previous_id
-    if is_rolling_out:
-        return "From (rollout stuck)" if environment.stuck_reason else "From (rolling out)"
-    return "From (live now)"
-
-
-def _build_error_note(health: ChartData) -> dict[str, str]:
-    """Return a note for the live version while its requests are failing."""
-    if not health.is_failing:
-        return {}
-    return {"note": "Error rate above threshold", "note_tone": "danger"}
-
-
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
-def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, object]:
-    """Return the context of the bar ("rail") that shows elapsed time against the recovery time objective (RTO)."""
-    recovered_at = get_recovered_at(rollback.incident)
-    deadline = get_recovery_deadline(rollback.incident)  # when the service's RTO expires
-    ended_at = recovered_at or rollback.incident.resolved_at
-    marks = [{"at": rollback.approved_at, "label": "approved"}] if rollback.approved_at else []
-    if recovered_at:
-        label = "recovered"
-    elif ended_at:
-        label = "merged" if rollback.incident.merged_into_id else "resolved"
-    else:
-        label = "now"
+def _build_rto_context(rollback: Rollback) -> dict[str, object]:
+    """Return the incident's progress against its recovery time objective (RTO)."""
+    deadline = get_recovery_deadline(rollback.incident)
     return {
         "recovery_deadline": deadline,
-        "rail_now": min(ended_at or now, deadline),
-        "rail_label": label,
-        "is_counting_down": ended_at is None and now < deadline,
-        "rail_marks": marks,
-        "target_at": get_recovery_target_at(rollback),  # the playbook's own recovery target
+        "recovered_at": get_recovered_at(rollback.incident),
+        "is_rto_exceeded": timezone.now() >= deadline,
     }
 
 
@@ -299,8 +284,8 @@ def render_fragments(key: str, audience: str) -> str:
     # Read the latest event's sequence number first, so that the content includes every event up to that cursor.
     cursor = stream.get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
     rollback = with_page_relations(Rollback.objects.all()).get(pk=key)
-    incident_url = get_label(rollback.incident, get_audience_visibility(audience)).url
-    context = {**build_shared_context(rollback), "incident_url": incident_url, "stream_cursor": cursor}
+    context = build_shared_context(load_run(rollback), get_audience_visibility(audience))
+    context["stream_cursor"] = cursor
     return render_to_string("rollbacks/_partials.html", context)
 
 
@@ -360,43 +345,19 @@ def _get_active_pin(rollback: Rollback) -> Pin | None:
     return pins.select_related("deployment").first()
 
 
-def _format_change_counts(changes: list[Change]) -> str:
-    """Return a count of the steps for each kind of effect, leaving out those that changed nothing."""
-    groups = group_by_effect(changes)
-    counts = [f"{len(group)} {effect.label.lower()}" for effect, group in groups if effect != Effect.UNCHANGED]
-    return " · ".join(counts) or "no changes made"
-
-
-def _format_status_summary(
-    rollback: Rollback, steps: list[Step], traffic_steps: list[Step], health: ChartData, blocker: str
-) -> str:
-    """Return one or two sentences on what the run is doing and whether it is having an effect."""
-    if rollback.state == RollbackState.SUCCEEDED and rollback.is_unattended_drill:
-        return "All required steps completed. This was an unattended drill, so the changes were then undone."
-    if rollback.state == RollbackState.SUCCEEDED:
-        return f"All required steps completed. {_describe_error_rate(health)}"
+def _format_status_summary(run: LoadedRun, blocker: str) -> str:
+    """Return a sentence on what the run is doing, or the stored reason why it is not running."""
+    rollback = run.rollback
     if rollback.state not in {RollbackState.QUEUED, RollbackState.RUNNING}:
-        return format_with_versions(rollback.reason, rollback)  # the stored reason for its current state
-
-    if waiting_step := find_step_awaiting_approval(steps):
+        return format_with_versions(rollback.reason, rollback) if rollback.reason else ""
+    if waiting_step := find_step_awaiting_approval(run.steps):
         return f"Step {waiting_step.position} is waiting for approval: {waiting_step.name}."
-    current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
+    current_step = next((step for step in run.steps if step.state in STEP_IN_PROGRESS_STATES), None)
     is_progressing = current_step is not None and _is_progressing(current_step)
     if blocker and not is_progressing:  # while a step is still progressing, report that instead
         return blocker
     activity = f"{current_step.name}." if current_step else "Starting the next step."
-    progress = _describe_rollout(rollback, current_step, traffic_steps) or activity
-    error_trend = _describe_error_trend(health)
-    return f"{progress} {error_trend}" if error_trend else progress
-
-
-def _describe_error_rate(health: ChartData) -> str:
-    """Describe the service's current error rate, since completed steps do not prove that it is healthy."""
-    if health.readings.error_percent is None or health.readings.stale:
-        return "No current error rate data. Verify the service manually."
-    if health.is_failing:
-        return "However, the error rate is still above the threshold."
-    return "The error rate is within the threshold."
+    return _describe_rollout(rollback, current_step, _list_traffic_steps(run.steps, run.plan)) or activity
 
 
 def _is_progressing(step: Step) -> bool:
@@ -411,30 +372,6 @@ def _describe_rollout(rollback: Rollback, current_step: Step | None, traffic_ste
     if current_step not in traffic_steps or not verified:
         return ""
     return f"{verified} of {total} endpoints are serving {rollback.target.version}."
-
-
-def _describe_error_trend(health: ChartData) -> str:
-    """Report falling errors once the rate is at most half its peak. Smaller changes may be noise."""
-    current_percent = health.readings.error_percent
-    peak_percent = max((percent or 0.0 for _, percent in health.points), default=0.0)
-    if current_percent is None or health.readings.stale:
-        return ""
-    was_failing = peak_percent > health.limit
-    has_halved = current_percent <= peak_percent / 2
-    if not (was_failing and has_halved):
-        return ""
-    if current_percent <= health.limit:
-        return "The error rate is back below the threshold."
-    return "The error rate is falling."
-
-
-def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
-    """Return how many of the checked endpoints serve the target, or None if no traffic step has checked any yet."""
-    for step in traffic_steps:
-        verified, total = count_verified(step)
-        if total:
-            return {"done": verified, "places": total}
-    return None
 
 
 def _list_traffic_steps(steps: list[Step], plan: PlanDocument) -> list[Step]:

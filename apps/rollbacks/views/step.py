@@ -14,28 +14,21 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
+from apps.checks.readings import get_chart_metrics
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
-from apps.incidents.labels import build_run_header_context
 from apps.incidents.page.situation import get_recovery_deadline
-from apps.incidents.scope import focus_on
 from apps.rollbacks import commands, step_requests
-from apps.rollbacks.advice.fallback_playbook import find_fallback
-from apps.rollbacks.effects import summarise_effects
-from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions import diagnosis, requests, results
-from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.interventions.options import is_in_hold_period, list_operators, list_options, needs_decision
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approved_plan import load_planned_steps
-from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
-from apps.rollbacks.progress.chart import build_chart
-from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
-from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
-from apps.rollbacks.progress.steps import format_with_versions, get_display_state, get_support_url
+from apps.rollbacks.progress.runner_jobs import load_step_jobs
+from apps.rollbacks.progress.steps import format_with_versions, get_support_url
 from apps.rollbacks.views.forms import StepDecisionForm
-from apps.rollbacks.views.viewer_context import build_cancel_dialog, get_available_actions, get_rollback_or_404
+from apps.rollbacks.views.panel import get_return_url
+from apps.rollbacks.views.run_page import build_status_context, load_run
+from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 OPTION_NAMES = {"retry", "adoption", "skip", "compensation", "cancellation"}
 
@@ -84,51 +77,34 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
         actions[selected]()
     except InvalidInputError as error:
         return _render_page(request, rollback, _get_step(rollback, position), error)
-    return redirect("rollbacks:detail", rollback.pk)
+    return redirect(get_return_url(request, rollback))
 
 
 def _render_page(
     request: Request, rollback: Rollback, step: Step, error: InvalidInputError | None = None
 ) -> HttpResponse:
     """Render the page on which an operator decides what to do about a step. `error` is from the submitted form."""
-    form_context = _build_form_context(request, rollback, step)
-
-    steps = list(rollback.steps.prefetch_related("attempts"))
-    plan = load_plan(rollback)
-    rows = []
-    for run_step, spec in zip(steps, plan["steps"], strict=True):
-        display_state = get_display_state(rollback, run_step, spec)
-        rows.append({"position": run_step.position, "state": run_step.state, "title": run_step.name, **display_state})
-    rows = annotate_cleanup(rows, list_active_toggles(rollback, plan, steps))
-    effects = summarise_effects(steps)
-    failure = build_summary(rollback, plan, steps)
+    run = load_run(rollback)
+    status = build_status_context(run, get_visibility(request.person), get_chart_metrics(rollback.environment))
+    failure = status.get("failure")
     context = {
-        "rollback": rollback,
-        "incident": rollback.incident,
-        "membership": find_membership(rollback),  # its place in a group of coordinated rollbacks
+        **status,
         "step": step,
-        "steps": rows,
         "failure": failure if failure and failure.step == step else None,
         "step_message": format_with_versions(step.message, rollback),
-        "jobs": load_step_jobs(plan, [step]).get(step.position),
-        "unavailable_runners": list_awaited_runners(rollback, plan, steps),
+        "jobs": load_step_jobs(run.plan, [step]).get(step.position),
         "needs_decision": needs_decision(rollback, step),
         "in_hold_period": is_in_hold_period(rollback, step),
-        "effect_summary": effects,
         "approval_requests": step_requests.get_open_requests([step.pk]).select_related("requester"),
         "findings": diagnosis.list_findings(rollback, step),
         **_build_readings_context(rollback, step),
-        "step_spec": load_planned_steps(rollback)[step.position].spec,
-        "fallback": find_fallback(rollback, plan, steps),
+        "step_spec": run.plan["steps"][step.position - 1],
         "support": get_support_url(step),
-        **form_context,
+        **_build_form_context(request, rollback, step),
         "error": error,
         "operators": list_operators(rollback),
-        "chart": build_chart(focus_on(rollback.incident, rollback.environment), rollback.previous),
         "recovery_deadline": get_recovery_deadline(rollback.incident),
-        "strip": build_run_header_context(rollback.incident, get_visibility(request.person)),
-        "actions": get_available_actions(rollback, request.person, rows, effects),
-        "cancel_dialog": build_cancel_dialog(rollback, rows, effects),
+        "return_url": get_return_url(request, rollback),
     }
     return render(request, "rollbacks/decision.html", context, status=422 if error else 200)
 
@@ -145,7 +121,6 @@ def _build_form_context(request: Request, rollback: Rollback, step: Step) -> dic
         "options": options,
         "selected_option": requested_name if is_choice_made else suggested_name,
         "has_options": bool(enabled_options),
-        "is_choice_made": is_choice_made,
         "submitted": submitted,
     }
 

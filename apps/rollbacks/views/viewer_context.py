@@ -7,37 +7,30 @@ from typing import Any
 from uuid import UUID
 
 from django.db.models import QuerySet
-from django.http import QueryDict
 from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import get_methods, has_recent_sign_in, pop_pending_form
+from apps.accounts.reauthentication import get_methods, has_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.visibility import get_visibility
 from apps.approvals import permissions as approvals
 from apps.approvals.requests import self_approval
 from apps.approvals.rules.slots import join_names
 from apps.approvals.single_operator import may_work_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import NotFoundError
-from apps.incidents.labels import build_run_header_context
 from apps.rollbacks import paused_runs, permissions
-from apps.rollbacks.effects import EffectSummary, summarise_effects
+from apps.rollbacks.effects import EffectSummary
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
-from apps.rollbacks.interventions.options import StepOption, describe_cancellation, list_options
-from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.interventions.options import describe_cancellation
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
-from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
-from apps.rollbacks.progress.steps import build_step_outlines
-from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState
-from apps.rollbacks.step_requests import get_open_requests
-from apps.rollbacks.views.run_page import build_shared_context, with_page_relations
+from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
+from apps.rollbacks.views.run_page import with_page_relations
 
 NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."
 APPROVAL_EXPIRED_MESSAGE = "The approval has expired. No requests were sent."
@@ -51,9 +44,7 @@ def build_ballot(
     person = request.person
     approval_request = rollback.approval_request
     now = timezone.now()
-    permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
-    role_slug = approver_slot.role if approver_slot else ""  # the role in which the viewer would vote
-    role_names = card["names"]
+    permission, _ = approvals.resolve_voter_slot(person, approval_request, now=now)
     needs_no_approver = self_approval.needs_no_approvers(approval_request)
     if needs_no_approver:  # the button then starts the run instead of casting a vote
         permission = self_approval.may_start(person, approval_request, now=now)
@@ -67,21 +58,16 @@ def build_ballot(
     can_vote = bool(permission) and run_awaits_approval
     has_voted = is_request_open and any(vote.person_id == person.pk for vote in votes)
 
-    # The voter may have to type a confirmation, accept risks or authenticate again.
     recently_authenticated = has_recent_sign_in(request)
-    needs_input = bool(approval_request.confirm or approval_request.risks or not recently_authenticated)
     return {
         "can_vote": can_vote,
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
         "is_requester": is_requester and run_awaits_approval,
         "needs_no_approver": needs_no_approver,
-        "role": role_names.get(role_slug, role_slug),
         "vote_number": approval_count + 1,
         "required_count": required_count,
         "is_last_vote": approval_count + 1 == required_count,
-        "has_recent_sign_in": recently_authenticated,
         "reauth_methods": get_methods(request.user) if can_vote and not recently_authenticated else None,
-        "needs_input": can_vote and needs_input,
         "action_label": build_run_title(rollback, plan).short,
         "has_voted": has_voted,
         "break_glass_allowed": person.organisation.break_glass_allowed,
@@ -91,12 +77,9 @@ def build_ballot(
 
 
 def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
-    """Describe the vote count and the outstanding approvers, for a viewer who has already approved."""
+    """Name the outstanding approvers, for a viewer who has already approved."""
     pending_approvers = [f"{row['name']} ({row['role']})" for row in card["rows"] if row["state"] == "waiting"]
-    return (
-        f"You approved. {card['approval_count']} of {card['needed']} approvals; waiting for "
-        f"{join_names(pending_approvers, 'and')}."
-    )
+    return f"Waiting for {join_names(pending_approvers, 'and')}." if pending_approvers else ""
 
 
 def get_available_actions(
@@ -167,13 +150,22 @@ def build_cancel_dialog(
     url = reverse("rollbacks:cancel", args=[rollback.pk])
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         title = "Withdraw this request?"
-        return {"url": url, "title": title, "lead": NOTHING_SENT_MESSAGE, "points": [], "keep": "Keep request"}
+        return {
+            "url": url,
+            "title": title,
+            "lead": NOTHING_SENT_MESSAGE,
+            "points": [],
+            "keep": "Keep request",
+            "is_withdrawal": True,
+        }
     step_outcomes = [
         {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
         for step in steps
     ]
-    lead = f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:"
-    return {"url": url, "title": "Cancel this rollback?", "lead": lead, "points": step_outcomes, "keep": "Keep running"}
+    lead = "No new requests will be sent."
+    title = f"Cancel {rollback.reference} in {rollback.environment}?"
+    dismiss_label = "Keep running" if rollback.state == RollbackState.RUNNING else "Keep rollback"
+    return {"url": url, "title": title, "lead": lead, "points": step_outcomes, "keep": dismiss_label}
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
@@ -217,59 +209,3 @@ def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollb
         raise NotFoundError("Not found.") from None
     may(request.person, SEE_INTERNAL, rollback).raise_if_denied()
     return rollback
-
-
-def _list_step_options(rollback: Rollback, step: Step | None, person: Person) -> list[StepOption]:
-    """Return the viewer's options if the run waits for a decision."""
-    return list_options(rollback, step, person) if step and rollback.state == RollbackState.NEEDS_OPERATOR else []
-
-
-def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
-    """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
-    plan = load_plan(rollback)
-    steps = list(rollback.steps.prefetch_related("attempts"))
-    active_toggles = list_active_toggles(rollback, plan, steps)  # such as a maintenance page that is still on
-    summary = summarise_effects(steps)
-    step_outlines = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
-    current_step = find_current_step(rollback, steps, active_toggles)
-    has_requested_approval = any(step.agreement == StepApprovalState.ASKED for step in steps)
-    # Save a query: approval requests are open only if a step asked for one or the run waits for an operator.
-    may_await_approval = has_requested_approval or rollback.state == RollbackState.NEEDS_OPERATOR
-    step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
-    return {
-        "rollback": rollback,
-        "effect_summary": summary,
-        "current_step": current_step,
-        "step_options": _list_step_options(rollback, current_step, person),
-        "pending_requests": step_requests,
-        "cancel_dialog": build_cancel_dialog(rollback, step_outlines, summary),
-        "actions": get_available_actions(rollback, person, step_outlines, summary),
-    }
-
-
-def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, Any]:
-    """Return the run page's context: the part shared by all viewers, plus this viewer's actions and vote form.
-
-    `submitted` refills the vote form. It defaults to the values saved before the viewer had to reauthenticate.
-    """
-    shared_context = build_shared_context(rollback)
-    submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
-    cards = [shared_context["approval_card"], *shared_context["step_approval_cards"]]
-    header = build_run_header_context(rollback.incident, get_visibility(request.person))
-    return {
-        **shared_context,
-        "step_options": _list_step_options(rollback, shared_context["current_step"], request.person),
-        "pending_requests": [approval_request for card in cards for approval_request in card["pending_requests"]],
-        "cancel_dialog": build_cancel_dialog(rollback, shared_context["steps"], shared_context["effect_summary"]),
-        "ballot": build_ballot(rollback, request, shared_context["approval_card"], shared_context["plan"]),
-        "actions": get_available_actions(
-            rollback, request.person, shared_context["steps"], shared_context["effect_summary"]
-        ),
-        "submitted": {
-            "accepts": submitted.getlist("accepts") if submitted else [],  # the accepted risks
-            "confirm": submitted.get("confirm", "") if submitted else "",
-            "note": submitted.get("note", "") if submitted else "",
-        },
-        "strip": header,
-        "incident_url": header["incident_url"],
-    }

@@ -1,0 +1,180 @@
+"""The panel with a rollback's next decision. It depends on the viewer, so it reloads itself and is never streamed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlencode
+from uuid import UUID
+
+from django.http import HttpResponse, QueryDict
+from django.shortcuts import render
+from django.urls import reverse
+from django.views.decorators.http import require_GET
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import COMMUNICATE
+from apps.accounts.permissions import may
+from apps.accounts.reauthentication import pop_pending_form
+from apps.accounts.requests import Request
+from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.visibility import get_visibility
+from apps.approvals.views.forms import read_submitted_vote
+from apps.checks.readings import Readings, get_chart_metrics
+from apps.incidents.permissions import may_resolve
+from apps.rollbacks.effects import summarise_effects
+from apps.rollbacks.interventions.options import list_options
+from apps.rollbacks.interventions.resume_point import find_current_step
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
+from apps.rollbacks.progress.steps import build_step_outlines
+from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
+from apps.rollbacks.step_requests import get_open_requests
+from apps.rollbacks.views.run_page import LoadedRun, build_shared_context, build_status_context, load_run
+from apps.rollbacks.views.viewer_context import (
+    build_ballot,
+    build_cancel_dialog,
+    get_available_actions,
+    get_rollback_or_404,
+)
+from apps.timeline.live import stream
+
+# In these states the panel shows an approval or an outcome. In the others, the run is in progress.
+DECISION_STATES = FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.NEEDS_OPERATOR}
+STATES_WITH_ERROR_RATE = frozenset({RollbackState.AWAITING_APPROVAL, RollbackState.SUCCEEDED})
+
+
+@dataclass(frozen=True)
+class PanelOptions:
+    """What a panel keeps across reloads."""
+
+    return_url: str  # where its forms redirect to
+    viewed_hash: str  # the plan that the viewer first saw; voting is disabled once it is replaced
+    is_embedded: bool = False  # on the incident's page
+    is_expanded: bool = False  # phones show the approval form in the page, because it was submitted with an error
+
+    @property
+    def query_string(self) -> str:
+        parameters = {"next": self.return_url, "plan_hash": self.viewed_hash}
+        if self.is_embedded:
+            parameters["embedded"] = "1"
+        if self.is_expanded:
+            parameters["expanded"] = "1"
+        return urlencode(parameters)
+
+
+def get_return_url(request: Request, rollback: Rollback) -> str:
+    """Return the local page that a form was submitted from, or else the rollback's page."""
+    return get_next_url(request, default=reverse("rollbacks:detail", args=[rollback.pk]))
+
+
+@require_GET
+def panel_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """The viewer's panel and, on the rollback's page, their controls and reminder buttons."""
+    rollback = get_rollback_or_404(request, pk)
+    options = PanelOptions(
+        return_url=get_return_url(request, rollback),
+        viewed_hash=request.GET.get("plan_hash") or rollback.plan_hash,
+        is_embedded="embedded" in request.GET,
+        is_expanded="expanded" in request.GET,
+    )
+    return render(request, "rollbacks/_panel_partials.html", build_panel_context(request, rollback, options))
+
+
+def build_panel_context(request: Request, rollback: Rollback, options: PanelOptions) -> dict[str, Any]:
+    """Return the context of `rollbacks/_panel.html`."""
+    run = load_run(rollback)
+    status: dict[str, Any] = {}
+    # Every viewer reloads the panel after every event, so skip the progress that the rollback's page streams.
+    if options.is_embedded or rollback.state in DECISION_STATES:
+        readings = get_chart_metrics(rollback.environment) if rollback.state in STATES_WITH_ERROR_RATE else Readings()
+        status = build_status_context(run, get_visibility(request.person), readings)
+    return _add_viewer_context(request, run, status, options)
+
+
+def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
+    """Return the context of the rollback's page. After a POST, the approval form is refilled from it."""
+    cursor = stream.get_latest_seq(rollback.organisation_id)
+    run = load_run(rollback)
+    shared_context = build_shared_context(run, get_visibility(request.person))
+    options = PanelOptions(get_return_url(request, rollback), rollback.plan_hash, is_expanded=bool(request.POST))
+    context = _add_viewer_context(request, run, shared_context, options)
+    submitted = request.POST or pop_saved_ballot(request, rollback)
+    return {**context, "cursor": cursor, "submitted": read_submitted_vote(submitted)}
+
+
+def pop_saved_ballot(request: Request, rollback: Rollback) -> QueryDict | None:
+    """Return what the viewer entered before they had to reauthenticate, unless the plan has changed since."""
+    saved = pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
+    return saved if saved and saved.get("plan_hash") == rollback.plan_hash else None
+
+
+def _add_viewer_context(
+    request: Request, run: LoadedRun, status: dict[str, Any], options: PanelOptions
+) -> dict[str, Any]:
+    rollback = run.rollback
+    context = {
+        **status,
+        **_build_controls_context(run, request.person),
+        "rollback": rollback,
+        "panel": options,
+        "return_url": options.return_url,
+        # A page can have several panels. The hash keeps a reload from carrying checked boxes over to a new plan.
+        "id_prefix": f"{rollback.reference}-{rollback.plan_hash[:8]}",
+        "cancel_id": f"cancel-{rollback.reference}" if options.is_embedded else "cancel",
+        "is_in_progress": rollback.state not in DECISION_STATES,
+        "submitted": read_submitted_vote(None),
+    }
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        ballot = build_ballot(rollback, request, status["approval_card"], run.plan)
+        is_outdated = options.viewed_hash != rollback.plan_hash
+        can_vote = ballot["can_vote"] and not is_outdated and not rollback.group_id
+        context |= {
+            "approval_request": rollback.approval_request,
+            "pending_requests": status["approval_card"]["pending_requests"],
+            "ballot": ballot,
+            "is_outdated": is_outdated,
+            "can_approve": can_vote and status["worker_count"] and not status["is_stale"],
+            "can_reject": can_vote and not ballot["needs_no_approver"],
+        }
+    elif rollback.state == RollbackState.SUCCEEDED:
+        context |= _build_success_context(rollback, request.person, status)
+    return context
+
+
+def _build_success_context(rollback: Rollback, person: Person, status: dict[str, Any]) -> dict[str, object]:
+    """Return whether a successful run has restored the service, and the viewer's next tasks in the open incident."""
+    if rollback.incident.resolved_at or rollback.is_unattended_drill:
+        return {}
+    has_failed_checks = any(stage["state"] == StageState.FAILED for stage in status["stages"])
+    is_healthy = status["error_percent"] is not None and not status["is_failing"] and not has_failed_checks
+    is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
+    can_open_incident = bool(status["incident_url"])
+    return {
+        "needs_verification": not is_healthy,
+        "is_healthy_on_target": is_healthy and is_target_live,
+        "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
+        "can_resolve": can_open_incident and not status["is_failing"] and may_resolve(person, rollback.incident),
+    }
+
+
+def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]:
+    """Return the viewer's actions on a run, which has none once it has ended."""
+    rollback = run.rollback
+    if rollback.state in FINAL_STATES:
+        return {"pending_requests": ()}
+    summary = summarise_effects(run.steps)
+    outlines = annotate_cleanup(build_step_outlines(rollback, run.steps, run.plan), run.active_toggles)
+    step = find_current_step(rollback, run.steps, run.active_toggles)
+    needs_operator = rollback.state == RollbackState.NEEDS_OPERATOR
+    has_requested_approval = any(step.agreement == StepApprovalState.ASKED for step in run.steps)
+    # Save a query: approval requests are open only if a step asked for one or the run waits for an operator.
+    may_await_approval = has_requested_approval or needs_operator
+    step_options = list_options(rollback, step, person) if step and needs_operator else []
+    return {
+        "effect_summary": summary,
+        "step_options": [option for option in step_options if not option.why_not],
+        "pending_requests": get_open_requests([step.pk for step in run.steps]) if may_await_approval else (),
+        "cancel_dialog": build_cancel_dialog(rollback, outlines, summary),
+        "actions": get_available_actions(rollback, person, outlines, summary),
+    }
