@@ -68,7 +68,7 @@ TIME_TO_DECISION = Metric(
 )
 TIME_TO_ROLLBACK = Metric(
     name="recover",
-    title="Time to recover",
+    title="Rollback duration",
     description="Time from rollback approval to completion. Only successful rollbacks are counted.",
     target_field="recover_minutes",
     default_target=5,

@@ -6,7 +6,7 @@ docs/reference/metrics.md states the method. The number of queries is constant.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -33,14 +33,35 @@ from apps.rollbacks.states import RollbackState
 
 
 @dataclass(frozen=True)
+class ReleaseOutcome:
+    """A release's first production deployment. `recovery_time` is None unless it failed and has recovered."""
+
+    service_id: UUID
+    version: str
+    deployed_at: datetime
+    has_failed: bool
+    recovery_time: timedelta | None
+
+
+@dataclass(frozen=True)
 class DeliveryMetrics:
     """One service's metrics. `tracked_days` is the number of days in the period for which deployments are known."""
 
     service: Service
     tracked_days: int
-    deployments: int
-    failures: int
-    recovery_times: list[timedelta]
+    releases: list[ReleaseOutcome]
+
+    @property
+    def deployments(self) -> int:
+        return len(self.releases)
+
+    @property
+    def failures(self) -> int:
+        return sum(release.has_failed for release in self.releases)
+
+    @property
+    def recovery_times(self) -> list[timedelta]:
+        return [release.recovery_time for release in self.releases if release.recovery_time is not None]
 
     @property
     def deployments_per_week(self) -> float | None:
@@ -106,30 +127,31 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
 
     deployments = Deployment.objects.filter(environment__in=environment_ids)
     # A release counts once, at its first production deployment.
-    first_deployments = list(_select_counted(deployments, selection).values_list("service", "release", "deployed_at"))
-    deployment_counts = Counter(service_id for service_id, _, _ in first_deployments)
-    release_ids = {release_id for _, release_id, _ in first_deployments if release_id is not None}
+    counted_deployments = _select_counted(deployments, selection)
+    first_deployments = list(counted_deployments.values_list("service", "release", "version", "deployed_at"))
+    release_ids = {release_id for _, release_id, _, _ in first_deployments if release_id is not None}
     tracked_since_by_service = _get_tracking_starts(deployments)
     failures_by_release = _collect_failures(deployments.filter(release__in=release_ids))
 
-    # One entry per failed release of a service. It is None if the release has not recovered.
-    recovery_times: dict[UUID, list[timedelta | None]] = defaultdict(list)
-    for service_id, release_id, deployed_at in first_deployments:
-        if failure := failures_by_release.get(release_id):
-            recovery_time = failure.get_recovery_time(deployed_at, is_live=release_id in live_release_ids)
-            recovery_times[service_id].append(recovery_time)
+    releases_by_service: dict[UUID, list[ReleaseOutcome]] = defaultdict(list)
+    for service_id, release_id, version, deployed_at in first_deployments:
+        failure = failures_by_release.get(release_id)
+        is_live = release_id in live_release_ids
+        recovery_time = failure.get_recovery_time(deployed_at, is_live=is_live) if failure else None
+        outcome = ReleaseOutcome(
+            service_id, version, deployed_at, has_failed=bool(failure), recovery_time=recovery_time
+        )
+        releases_by_service[service_id].append(outcome)
 
     # An active service is listed even without deployments in the period.
-    services = Service.objects.filter(pk__in={*deployment_counts, *active_service_ids})
+    services = Service.objects.filter(pk__in={*releases_by_service, *active_service_ids})
     rows = [
         DeliveryMetrics(
             service,
             tracked_days=_count_tracked_days(selection, tracked_since_by_service.get(service.pk)),
-            deployments=deployment_counts[service.pk],
-            failures=len(recovery_times[service.pk]),
-            recovery_times=[duration for duration in recovery_times[service.pk] if duration is not None],
+            releases=releases_by_service[service.pk],
         )
-        for service in services.only("slug", "name")
+        for service in services.only("slug", "name", "rto_minutes")
     ]
     return sorted(rows, key=lambda row: (-row.deployments, row.service.slug))
 

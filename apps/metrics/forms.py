@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import timedelta
 
 from django import forms
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.accounts.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
@@ -17,6 +21,19 @@ from apps.metrics.metric_targets import MetricTarget
 from apps.metrics.selection import PRACTICE, PRODUCTION, Selection, build_selection
 
 ENVIRONMENT_KIND_CHOICES = [(PRODUCTION, "Production"), (PRACTICE, "Non-production")]
+
+
+@dataclass(frozen=True)
+class PeriodPreset:
+    """A period that ends today. `key` is the value of `?period=`."""
+
+    key: str
+    label: str
+    days: int
+
+
+DEFAULT_PRESET = PeriodPreset("6m", "6 months", 182)
+PERIOD_PRESETS = (PeriodPreset("30d", "30 days", 30), PeriodPreset("90d", "90 days", 90), DEFAULT_PRESET)
 
 
 class MetricFilterForm(forms.Form):
@@ -29,12 +46,21 @@ class MetricFilterForm(forms.Form):
     severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All severities"), *Severity.choices])
     playbook = PickerField(label="Playbook", required=False, empty="All playbooks", by_value=True)
 
+    presets = PERIOD_PRESETS
+
     def __init__(self, data: Mapping[str, object], *, person: Person) -> None:
         super().__init__(data)
         self.person = person
+        self.preset = _find_preset(data)
         bind_pickers(
             self, service=get_picker("services", person), playbook=get_picker("playbooks-of-all-times", person)
         )
+
+    @property
+    def is_expanded(self) -> bool:
+        """Whether to show every field, because the period and service controls cannot express the selection."""
+        has_other_filter = self.data.get("severity") or self.data.get("playbook") or self.data.get("of") == PRACTICE
+        return bool(self.preset is None or has_other_filter or self.errors)
 
     def get_selection(self) -> Selection:
         """Return the period and filters to report on. An invalid period adds a form error and uses the default."""
@@ -42,6 +68,9 @@ class MetricFilterForm(forms.Form):
         filters = self.cleaned_data
         organisation = self.person.organisation
         visibility = get_internal_visibility(self.person)
+        if self.preset:
+            today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
+            filters["since"] = today - timedelta(days=self.preset.days - 1)
         try:
             selection = build_selection(organisation, visibility, filters)
         except InvalidInputError as error:
@@ -53,6 +82,13 @@ class MetricFilterForm(forms.Form):
         period = {"since": selection.since.isoformat(), "until": selection.until.isoformat()}
         self.data = {**filters, **invalid_values, **period}
         return selection
+
+
+def _find_preset(data: Mapping[str, object]) -> PeriodPreset | None:
+    """Return the requested preset, or None if dates were entered."""
+    if data.get("since") or data.get("until"):
+        return None
+    return next((preset for preset in PERIOD_PRESETS if preset.key == data.get("period")), DEFAULT_PRESET)
 
 
 class TargetsForm(forms.Form):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import timedelta
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.rules.slots import join_names
@@ -64,27 +64,6 @@ class MetricResult:
     def target_label(self) -> str:
         return self.metric.format_value(self.target.value)
 
-    @property
-    def summary(self) -> str:
-        """A sentence that summarises the metric over its cases, the incidents or rollbacks that were measured."""
-        case_count = self.stats.cases
-        if not case_count:
-            return "No data yet."
-        if self.p90 is None:  # a ratio has no percentiles
-            return f"{self.stats.matching} of {case_count} {self.metric.match_label}."
-        is_user_percentage = not self.metric.is_duration  # the only other kind of metric
-        if is_user_percentage and case_count == 1:
-            return f"One incident, which affected {self.value_label} of users."
-        if is_user_percentage:
-            return f"The median incident affected {self.value_label} of users (p90: {self.p90_label})."
-        if case_count == 1:
-            return f"One case, which took {self.value_label}."
-        if self.state == MISSED:
-            return f"The median of {self.value_label} misses the target."
-        if self.state == NEAR:
-            return f"The median of {self.value_label} meets the target, but the p90 of {self.p90_label} does not."
-        return f"90% of cases took {self.p90_label} or less."
-
 
 @dataclass(frozen=True)
 class ReportRow:
@@ -93,13 +72,6 @@ class ReportRow:
     group: GroupKey
     label: str
     metrics: list[MetricResult]
-
-    @property
-    def short_label(self) -> str:
-        """A compact label: the month without its year, or the year for January."""
-        if not isinstance(self.group, date):
-            return self.label
-        return f"{self.group:%Y}" if self.group.month == 1 else f"{self.group:%b}"
 
     @property
     def cases(self) -> int:
@@ -115,15 +87,6 @@ class Report:
     overall: list[MetricResult]
     months: list[ReportRow]
     rows: list[ReportRow]
-
-    @property
-    def trends(self) -> list[tuple[MetricResult, list[tuple[str, MetricResult]]]]:
-        """Each overall metric with its monthly values."""
-        trends = []
-        for index, overall in enumerate(self.overall):  # every month lists the metrics in the same order
-            monthly_results = [(month.short_label, month.metrics[index]) for month in self.months]
-            trends.append((overall, monthly_results))
-        return trends
 
     @property
     def is_empty(self) -> bool:

@@ -165,7 +165,7 @@ class MetricTargetsResponse(ResponseSchema):
 
     notice: MetricTargetValue = Field(description="Time to detect.")
     decide: MetricTargetValue = Field(description="Time to decide.")
-    recover: MetricTargetValue = Field(description="Time to recover.")
+    recover: MetricTargetValue = Field(description="Rollback duration.")
     close: MetricTargetValue = Field(description="Time to close.")
     success: MetricTargetValue = Field(description="Rollback success rate.")
     false: MetricTargetValue = Field(description="False positive rate.")

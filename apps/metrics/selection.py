@@ -59,6 +59,16 @@ class Selection:
         return TimeRange(start, end)
 
     @property
+    def day_count(self) -> int:
+        return (self.until - self.since).days + 1
+
+    @property
+    def weeks(self) -> list[date]:
+        """The Monday of every week that the period touches."""
+        offsets = range(-self.since.weekday(), self.day_count, 7)
+        return [self.since + timedelta(days=offset) for offset in offsets]
+
+    @property
     def months(self) -> list[date]:
         """The first day of every month that the period touches."""
         month_starts = [self.since.replace(day=1)]

@@ -15,7 +15,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_response, paginate_history
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.list_pages import ListPage, search_list, update_query_string
-from apps.metrics import export, metric_targets
+from apps.metrics import export, insights, metric_targets
 from apps.metrics.aggregation import GROUPINGS, MONTH, SEVERITY, select_cases
 from apps.metrics.definitions import METRICS_BY_NAME
 from apps.metrics.delivery import build_delivery_metrics
@@ -27,32 +27,53 @@ MAX_DELIVERY_ROWS = 25
 
 @require_GET
 def metric_list(request: Request) -> HttpResponse:
-    """Show incident and delivery metrics, grouped by month or by `?by=`. `?format=csv` exports the same rows."""
+    """Show the key figures and charts. `?format=csv` exports all metrics, grouped by month or by `?by=`."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     form = MetricFilterForm(request.GET, person=request.person)
-    requested_grouping = request.GET.get("by", "")
-    grouping = requested_grouping if requested_grouping in GROUPINGS else MONTH
-    metrics_report = build_report(form.get_selection(), grouping)
-    delivery = build_delivery_metrics(metrics_report.selection)
+    selection = form.get_selection()
+    delivery = build_delivery_metrics(selection)
     if request.GET.get("format") == "csv":
+        metrics_report = build_report(selection, _get_grouping(request))
         rows = chain(export.iter_csv_rows(metrics_report), export.iter_delivery_csv_rows(delivery))
         return csv_response("figures.csv", export.CSV_COLUMNS, rows, downloaded_by=request.person)
 
     services_with_data = [row for row in delivery if row.tracked_days]
+    figures = insights.list_key_figures(selection, delivery)
     context = {
-        "report": metrics_report,
-        "rows": metrics_report.rows if grouping == MONTH else _search_groups(request, metrics_report, grouping),
+        "form": form,
+        "selection": selection,
+        "figures": figures,
+        "has_changes": any(figure.change for figure in figures),
+        "recovery_chart": insights.build_recovery_chart(selection, delivery),
+        "severity_chart": insights.build_severity_chart(selection),
+        "release_chart": insights.build_release_chart(selection, delivery),
+        "rollback_chart": insights.build_rollback_chart(selection),
         "delivery_rows": services_with_data[:MAX_DELIVERY_ROWS],
         "delivery_count": len(delivery),
+    }
+    return render(request, "metrics/list.html", context)
+
+
+@require_GET
+def target_performance(request: Request) -> HttpResponse:
+    """Compare each metric with its target, overall and grouped by month or by `?by=`."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    form = MetricFilterForm(request.GET, person=request.person)
+    grouping = _get_grouping(request)
+    metrics_report = build_report(form.get_selection(), grouping)
+    context = {
+        "report": metrics_report,
+        "rows": ListPage(metrics_report.rows)
+        if grouping == MONTH
+        else _search_groups(request, metrics_report, grouping),
         "form": form,
         "grouping": grouping,
+        "groupings": GROUPINGS,
         # Empty values drop the search term (`find`) and the page number from a link.
-        "grouping_links": [(option, update_query_string(request, by=option, find="", page="")) for option in GROUPINGS],
-        "csv_url": update_query_string(request, format="csv"),
         "filter_query": update_query_string(request, find="", page=""),
         "may_set_targets": metric_targets.may_set_targets(request.person),
     }
-    return render(request, "metrics/list.html", context)
+    return render(request, "metrics/performance.html", context)
 
 
 @require_GET
@@ -100,8 +121,13 @@ def edit_targets(request: Request) -> HttpResponse:
             form.add_error(field_name or None, error.message)
         else:
             messages.success(request, "Targets saved.")
-            return redirect("metrics:list")
+            return redirect("metrics:performance")
     return render(request, "metrics/targets.html", {"form": form}, status=422 if form.errors else 200)
+
+
+def _get_grouping(request: Request) -> str:
+    requested_grouping = request.GET.get("by", "")
+    return requested_grouping if requested_grouping in GROUPINGS else MONTH
 
 
 def _search_groups(request: Request, metrics_report: Report, grouping: str) -> ListPage:

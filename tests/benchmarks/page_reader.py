@@ -24,8 +24,8 @@ EXCLUDED_URL_RE = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
 SEARCHES = (
     "/services/?find=portal",
     "/people/?find=er",
-    "/incident-metrics/?by=service",
-    "/incident-metrics/?by=playbook",
+    "/incident-metrics/performance/?by=service",
+    "/incident-metrics/performance/?by=playbook",
 )
 API = "/api/"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+from datetime import timedelta
 
 import pytest
 from django.test import Client
@@ -16,8 +17,9 @@ from tests.accounts.factories import PersonFactory
 
 
 def test_empty_page_explains_metrics(browser_for, ian, environment):
-    text = browser_for(ian).get("/incident-metrics/").content.decode()
-    assert "No data yet" in text
+    figures = browser_for(ian).get("/incident-metrics/").context["figures"]
+    assert [figure.label for figure in figures[:3]] == ["No data"] * 3
+    text = browser_for(ian).get("/incident-metrics/performance/").text
     assert "Time from the start of the incident until it was declared" in text
 
 
@@ -27,15 +29,41 @@ def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, his
     for noticed, decided in ((2, 4), (3, 6), (4, 9)):
         history.rollback(history.incident(now, noticed), decided)
     browser = browser_for(ian)
-    text = browser.get("/incident-metrics/").content.decode()
+    report = browser.get("/incident-metrics/performance/").context["report"]
     # The default targets are 5 minutes to detect and 2 minutes to decide.
-    assert "On target: time to detect" in text
-    assert "Off target: time to decide" in text
-    assert "The median of 6m misses the target." in text
+    assert "On target: time to detect" in report.verdict
+    assert "Off target: time to decide" in report.verdict
+    assert (report.overall[1].value_label, report.overall[1].state) == ("6m", "missed")
     # `missing=1` lists only the cases that missed the target, each with its "RB-" reference.
     cases_html = browser.get("/incident-metrics/decide/", {"missing": 1}).content.decode()
     assert cases_html.count("RB-") == 3
     assert "Target: 2m" in cases_html
+
+
+def test_preset_is_compared_with_the_previous_period(browser_for, ian, history):
+    for days_ago, minutes in ((1, 2), (2, 4), (45, 5), (70, 60)):
+        history.rollback(history.incident(timezone.now() - timedelta(days=days_ago)), took=minutes)
+    context = browser_for(ian).get("/incident-metrics/", {"period": "30d"}).context
+    duration = context["figures"][1]
+    assert (duration.label, duration.change_label, duration.has_improved) == ("3m", "2m", True)
+    assert [column.total for column in context["severity_chart"].columns] == [0, 2, 0, 0]
+    assert [column.values[1] for column in context["rollback_chart"].columns] == [4, 2]
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "period=never",
+        "since=soon",
+        "since=2000-01-01&until=2000-01-01",
+        "until=0001-01-01",
+        "service=none",
+        "of=practice",
+    ],
+)
+def test_unusual_selection_still_renders(browser_for, ian, environment, query):
+    for path in ("", "performance/", "recover/"):
+        assert browser_for(ian).get(f"/incident-metrics/{path}?{query}").status_code == 200
 
 
 def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, history):
@@ -47,7 +75,7 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
     assert {row["figure"]: row["value"] for row in rows if row["group"] == "whole period"} == {
         "Time to detect": "2.5",
         "Time to decide": "1",
-        "Time to recover": "4",
+        "Rollback duration": "4",
         "Time to close": "12",
         "Rollback success rate": "100",
         "False positive rate": "",
@@ -64,7 +92,12 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
 
 
 def test_stakeholder_cannot_view_metrics(browser_for, stella, environment):
-    for path in ("/incident-metrics/", "/incident-metrics/notice/", "/incident-metrics/targets/"):
+    for path in (
+        "/incident-metrics/",
+        "/incident-metrics/performance/",
+        "/incident-metrics/notice/",
+        "/incident-metrics/targets/",
+    ):
         assert browser_for(stella).get(path).status_code == 403
 
 

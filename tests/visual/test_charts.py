@@ -63,8 +63,8 @@ def test_line_is_red_only_above_the_threshold():
 
 @pytest.mark.parametrize("tag", [error_chart, sparkline])
 def test_downsampling_keeps_gaps_and_spikes(tag):
-    html = tag(build_points(*[0] * 5001, None, *[0] * 5001, 50, 0), limit=1.0)
-    assert get_path(html, "neutral").count("M") == 2  # each "M" (move to) starts a separate line
+    html = tag(build_points(*[0] * 5001, None, *[0] * 5001, 50, *[0] * 1000), limit=1.0)
+    assert get_path(html, "neutral").count("M") == 3  # "M" starts a line, after the gap and after the spike
     assert get_path(html, "danger")
     assert len(html) < 8000
 

@@ -59,7 +59,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "targets": ("Targets", ""),
     "notice_minutes": ("Time to detect (minutes)", ""),
     "decide_minutes": ("Time to decide (minutes)", ""),
-    "recover_minutes": ("Time to recover (minutes)", ""),
+    "recover_minutes": ("Rollback duration (minutes)", ""),
     "close_minutes": ("Time to close (minutes)", ""),
     "only_if": ("Conditions", "The step is skipped unless all conditions are met."),
     "turns_on": ("Enables", "Slug of a temporary state that a later step disables, such as maintenance."),
