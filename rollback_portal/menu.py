@@ -47,8 +47,7 @@ INCIDENT_PAGES = (
     MenuItem("Post-mortems", "/postmortems/"),
 )
 ROLLBACK_PAGES = (
-    MenuItem("All rollbacks", "/rollbacks/"),
-    MenuItem("Approvals", "/approvals/"),
+    MenuItem("All rollbacks", "/rollbacks/", other_prefixes=("/approvals/",), keywords="approvals"),
     MenuItem("Freezes", "/freezes/"),
     MenuItem("Break-glass history", "/approvals/break-glass/"),
 )
@@ -69,7 +68,8 @@ STATUS_PAGES = (
     MenuItem("Subscribers", "/subscribers/", ADMINISTER),
 )
 INSIGHT_PAGES = (
-    MenuItem("Insights", "/incident-metrics/", keywords="mttr dora"),
+    MenuItem("Insights", "/incident-metrics/", keywords="metrics mttr dora"),
+    MenuItem("Targets", "/incident-metrics/performance/", keywords="metrics"),
     MenuItem("Rollback log", "/rollbacks/log/"),
     MenuItem("Change report", "/audit/changes/", keywords="segregation of duties"),
 )

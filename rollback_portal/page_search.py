@@ -29,7 +29,7 @@ class Action(NamedTuple):
 
 MAIN_ACTIONS = (  # offered before anything is typed
     Action("Declare incident", "/incidents/new/", may_declare, "new create report outage"),
-    Action("Start freeze", "/freezes/#new-freeze", may_freeze_somewhere, "new create stop kill switch"),
+    Action("Start freeze", "/freezes/new/", may_freeze_somewhere, "new create stop kill switch"),
 )
 ACTIONS = (
     *MAIN_ACTIONS,

@@ -18,7 +18,7 @@ from apps.core.list_pages import search_list
 from apps.detection import received_alerts
 from apps.detection.forms import AlertFilterForm, AlertRuleForm
 from apps.detection.models import Alert
-from apps.providers.connections.rejections import MAX_RECENT_REJECTIONS, get_visible_rejections
+from apps.providers.connections.rejections import get_visible_rejections
 from apps.providers.permissions import may_see as may_see_connections
 
 REJECTION_WARNING_PERIOD = timedelta(hours=1)
@@ -26,20 +26,18 @@ REJECTION_WARNING_PERIOD = timedelta(hours=1)
 
 @require_GET
 def alert_list(request: Request) -> HttpResponse:
-    """List the received alerts, newest first, and the latest rejected deliveries."""
+    """List the received alerts, newest first, and warn of recently rejected deliveries."""
     person = request.person
     may_in_any_scope(person, SEE_INTERNAL).raise_if_denied()
     alerts = received_alerts.get_visible_alerts(person)
     form = AlertFilterForm(request.GET, person=person)
     alerts = received_alerts.filter_alerts(alerts, **form.cleaned_data) if form.is_valid() else alerts.none()
     page = paginate_history(request, alerts, order="-received_at")
-    rejections = list(get_visible_rejections(person)[:MAX_RECENT_REJECTIONS])
     warning_cutoff = timezone.now() - REJECTION_WARNING_PERIOD
     context = {
         "form": form,
         "alerts": page.with_rows(received_alerts.summarise(page.rows, person)),
-        "rejections": rejections,
-        "has_recent_rejection": any(rejection.last_received_at > warning_cutoff for rejection in rejections),
+        "has_recent_rejection": get_visible_rejections(person).filter(last_received_at__gt=warning_cutoff).exists(),
         "may_see_rejections": may_see_connections(person),
         "may_administer": may(person, ADMINISTER),
     }

@@ -104,10 +104,10 @@ class AlertFilterForm(forms.Form):
     """Filters for the list of alerts. Empty fields match everything."""
 
     q = forms.CharField(label="Search", required=False, max_length=100, widget=forms.SearchInput)
-    state = forms.ChoiceField(choices=[("", "All"), *AlertState.choices], required=False)
-    outcome = forms.ChoiceField(choices=[("", "All"), *AlertOutcome.choices], required=False)
+    state = forms.ChoiceField(label="Status", choices=[("", "All statuses"), *AlertState.choices], required=False)
+    outcome = forms.ChoiceField(choices=[("", "All outcomes"), *AlertOutcome.choices], required=False)
     connection = forms.ModelChoiceField(
-        label="Source", queryset=Connection.objects.none(), required=False, empty_label="All"
+        label="Source", queryset=Connection.objects.none(), required=False, empty_label="All sources"
     )
 
     def __init__(self, data: QueryDict | None, *, person: Person) -> None:

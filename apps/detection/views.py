@@ -9,7 +9,7 @@ from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -41,18 +41,33 @@ RULE_SEARCH_FIELDS = ("connection__name", "labels", "severity", "environment__se
 @require_GET
 def signal_list(request: Request) -> HttpResponse:
     """Show the watches with their last readings and pre-approvals."""
-    return _render_signals_page(request)
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    watch_page = search_queryset(
+        request,
+        signals_page.get_visible_watches(request.person),
+        search_fields=WATCH_SEARCH_FIELDS,
+        singular="monitored playbook",
+        plural="monitored playbooks",
+    )
+    context = {
+        "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
+        "pre_approval_form": PreApprovalForm(auto_id=False),
+        "modes": MODE_LABELS,
+        "may_report": may_in_any_scope(request.person, DECLARE),
+        "may_watch": may_in_any_scope(request.person, PROPOSE),
+    }
+    return render(request, "detection/automatic_rollbacks.html", context)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def create_watch(request: Request) -> HttpResponse:
     """Start watching a playbook's triggers in an environment."""
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
-    form = WatchForm(request.POST, person=request.person)
+    form = WatchForm(request.POST if request.method == "POST" else None, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "Monitoring enabled. A rollback will be proposed when a trigger is met.")
         return redirect("detection:automatic_rollbacks")
-    return _render_signals_page(request, watch_form=form)
+    return _render_form(request, "detection/new_watch.html", form)
 
 
 @require_POST
@@ -114,18 +129,31 @@ def current_readings(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def alert_rule_list(request: Request) -> HttpResponse:
     """Show the alert rules and the recent alerts."""
-    return _render_alert_rules_page(request, AlertRuleForm(person=request.person))
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    rule_page = search_queryset(
+        request,
+        signals_page.get_visible_rules(request.person),
+        search_fields=RULE_SEARCH_FIELDS,
+        singular="alert rule",
+        plural="alert rules",
+    )
+    context = {
+        "rules": rule_page,
+        "alerts": signals_page.list_recent_detections(request.person),
+        "may_administer": may(request.person, ADMINISTER),
+    }
+    return render(request, "detection/alert_rules.html", context)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def create_rule(request: Request) -> HttpResponse:
     """Create an alert rule."""
     may(request.person, ADMINISTER).raise_if_denied()
-    form = AlertRuleForm(request.POST, person=request.person)
+    form = AlertRuleForm(request.POST if request.method == "POST" else None, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "Alert rule created. New matching alerts will declare an incident.")
         return redirect("detection:alert_rules")
-    return _render_alert_rules_page(request, form)
+    return _render_form(request, "detection/new_alert_rule.html", form)
 
 
 @require_POST
@@ -135,15 +163,15 @@ def retire_alert_rule(request: Request, pk: UUID) -> HttpResponse:
     return redirect("detection:alert_rules")
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def create_user_report(request: Request) -> HttpResponse:
     """Store a user report for an environment, which may not have an open incident yet."""
     may_in_any_scope(request.person, DECLARE).raise_if_denied()
-    form = UserReportForm(request.POST, person=request.person)
+    form = UserReportForm(request.POST if request.method == "POST" else None, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "User report added.")
         return redirect("detection:automatic_rollbacks")
-    return _render_signals_page(request, report_form=form)
+    return _render_form(request, "detection/new_user_report.html", form)
 
 
 @require_POST
@@ -166,45 +194,9 @@ def create_verdict(request: Request, pk: UUID) -> HttpResponse:
     return redirect(incident)
 
 
-def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpResponse:
-    """Render the automatic rollbacks page. `bound_forms` failed validation and replace the blank forms."""
+def _render_form(request: Request, template_name: str, form: forms.Form) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    watch_page = search_queryset(
-        request,
-        signals_page.get_visible_watches(request.person),
-        search_fields=WATCH_SEARCH_FIELDS,
-        singular="monitored playbook",
-        plural="monitored playbooks",
-    )
-    context = {
-        "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
-        "watch_form": WatchForm(person=request.person),
-        "report_form": UserReportForm(person=request.person),
-        "pre_approval_form": PreApprovalForm(auto_id=False),
-        "modes": MODE_LABELS,
-        "may_report": may_in_any_scope(request.person, DECLARE),
-        "may_watch": may_in_any_scope(request.person, PROPOSE),
-        **bound_forms,
-    }
-    return render(request, "detection/automatic_rollbacks.html", context, status=422 if bound_forms else 200)
-
-
-def _render_alert_rules_page(request: Request, form: AlertRuleForm) -> HttpResponse:
-    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    rule_page = search_queryset(
-        request,
-        signals_page.get_visible_rules(request.person),
-        search_fields=RULE_SEARCH_FIELDS,
-        singular="alert rule",
-        plural="alert rules",
-    )
-    context = {
-        "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
-        "alerts": signals_page.list_recent_detections(request.person),
-        "rule_form": form,
-        "may_administer": may(request.person, ADMINISTER),
-    }
-    return render(request, "detection/alert_rules.html", context, status=422 if form.is_bound else 200)
+    return render(request, template_name, {"form": form}, status=422 if form.is_bound else 200)
 
 
 def _get_watch_or_404(request: Request, pk: UUID) -> Watch:

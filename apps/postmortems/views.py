@@ -18,7 +18,6 @@ from apps.accounts.rest_api import paginate_history, record_download
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.playbooks.printing.elements import parse_document
@@ -62,7 +61,6 @@ def postmortem_detail(request: Request, pk: UUID) -> HttpResponse:
     incident = _get_incident(request, pk)
     context = {
         "incident": incident,
-        "strip": build_header_context(incident),
         "may_lead": may_lead(request.person, incident),
     }
     postmortem = Postmortem.objects.filter(incident=incident).select_related("reviewer").first()
@@ -94,7 +92,6 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
     context: dict[str, object] = {
         "incident": incident,
         "events": events,
-        "strip": build_header_context(incident),  # the incident header
         "missing_causes": missing_causes,
         "changes": staleness.list_changes(incident, postmortem.latest_revision),
     }
@@ -156,7 +153,7 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
         "parts": parse_document(text),
         "file_url": f"?{query_string}",
     }
-    return render(request, "postmortems/public.html", {**context, "strip": build_header_context(incident)})
+    return render(request, "postmortems/public.html", context)
 
 
 @require_GET
@@ -211,7 +208,6 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
         return redirect("postmortems:postmortem", pk)
     context = {
         "incident": incident,
-        "strip": build_header_context(incident),
         "may_lead": may_lead(request.person, incident),
     }
     context |= {**_build_detail_context(request, incident, postmortem), "task_form": form}

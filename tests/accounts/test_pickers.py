@@ -180,7 +180,8 @@ PAGES = (
     "/incidents/", "/alert-rules/",
     "/incidents/new/", "/automatic-rollbacks/", "/freezes/", "/eligible-approvers/", "/people/on-call/",
     "/people/roles/founder/",
-    "/incident-metrics/", "/rollbacks/",
+    "/incident-metrics/", "/rollbacks/", "/freezes/new/", "/automatic-rollbacks/alert-rules/",
+    "/automatic-rollbacks/monitors/", "/automatic-rollbacks/user-reports/",
 )  # fmt: skip
 
 

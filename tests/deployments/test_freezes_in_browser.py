@@ -9,6 +9,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
 def submit_weekly_freeze(page, start, end):
+    page.get_by_role("link", name="New freeze").click()
     page.check("[name=stops][value=deployments]")
     page.fill("#id_reason", "No weekend releases")
     page.click("#new-freeze summary")
@@ -30,11 +31,14 @@ def test_schedule_cancel_and_request_a_lift(settings, production, ada, ivo):
         submit_weekly_freeze(page, "2090-01-06T18:00", "2090-01-09T08:00")
         assert fits_viewport_width(page)
 
-        future_row = page.locator("li", has_text="From Fri 2090-01-06 18:00")
-        future_row.get_by_label("Reason").fill("Wrong year")
-        future_row.get_by_role("button", name="Cancel series").click()
+        page.locator("tr", has_text="From Fri 2090-01-06 18:00").get_by_role("button", name="Cancel freeze").click()
+        dialog = page.get_by_role("dialog")
+        dialog.get_by_label("Reason").fill("Wrong year")
+        dialog.get_by_role("button", name="Cancel series").click()
         page.get_by_text("Past freezes").wait_for()
 
+        page.get_by_role("button", name="Lift freeze").click()
         page.get_by_label("Reason for lifting").fill("Hotfix")
         page.get_by_role("button", name="Request to lift this occurrence").click()
+        page.get_by_role("button", name="Review request").click()
         page.get_by_text("This lifts only the occurrence").wait_for()

@@ -252,7 +252,7 @@ def test_freeze_page_lists_releases_blocked_by_a_rollback(production: Environmen
 
 
 def test_organisation_admin_is_not_offered_global_freeze(production: Environment, ada: Person) -> None:
-    assert "All organisations" not in get_text(make_browser(ada).get("/freezes/"))
+    assert "All organisations" not in get_text(make_browser(ada).get("/freezes/new/"))
     response = make_browser(ada).post("/freezes/", {"stops": "rollbacks", "scope": "all", "reason": "x"})
 
     assert response.status_code == 422

@@ -50,7 +50,7 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
 def test_alert_rules_are_managed_on_their_own_page(calm_scenario: Any) -> None:
     browser = sign_in(PersonFactory(organisation=calm_scenario.organisation, roles=["admin"]))
     response = browser.post("/automatic-rollbacks/alert-rules/", {"labels": "team=web"})
-    assert (response.status_code, response.context["rule_form"]["labels"].value()) == (422, "team=web")
+    assert (response.status_code, response.context["form"]["labels"].value()) == (422, "team=web")
     form_data = {"labels": "team=web", "environment": calm_scenario.environment.pk, "severity": "P1"}
     response = browser.post("/automatic-rollbacks/alert-rules/", form_data, follow=True)
     assert (response.redirect_chain, len(response.context["rules"])) == ([("/alert-rules/", 302)], 1)

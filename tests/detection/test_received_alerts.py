@@ -15,6 +15,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.deployments.models import Environment
 from apps.detection import alert_rules
 from apps.detection.models import Alert, AlertRule
+from apps.detection.templatetags.alert_actions import find_alert_action
 from apps.providers.models import Connection
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
@@ -66,6 +67,23 @@ def test_list_shows_the_matching_rule_or_the_reason(team: Team) -> None:
     assert incident.get_absolute_url() in page
 
 
+def test_firing_alerts_offer_an_action_to_responders(team: Team) -> None:
+    team.add_rule({"severity": "critical"})
+    matched = team.send("major", severity="critical")
+    unmatched = team.send("minor")
+    responder = sign_in(PersonFactory(organisation=team.admin.organisation, roles=["on-call-engineer"]))
+    stakeholder = PersonFactory(organisation=team.admin.organisation, roles=["stakeholder"])
+    for alert, url in (
+        (matched, f"/rollbacks/new/?alert={matched.pk}"),
+        (unmatched, "/incidents/new/?title=Title+of+minor"),
+    ):
+        assert url in responder.get("/alerts/").text
+        assert url in responder.get(f"/alerts/{alert.pk}/").text
+        assert find_alert_action(alert, stakeholder) is None
+        team.send(alert.key, "resolved")
+        assert url not in responder.get("/alerts/").text
+
+
 def test_page_and_api_apply_the_same_filters(team: Team) -> None:
     team.send("disk", region="syd")
     team.send("cpu", "resolved")
@@ -110,7 +128,7 @@ def test_detail_has_history_and_other_firings(team: Team) -> None:
     assert [firing["id"] for firing in detail["other_firings"]] == [str(second_firing.pk)]
     page = sign_in(team.admin).get(reverse("detection:alert", args=[second_firing.pk])).text
     assert reverse("detection:alert", args=[first_firing.pk]) in page
-    assert '<li class="tag">items = &lt;b&gt;1&lt;/b&gt;</li>' in page
+    assert ">items = &lt;b&gt;1&lt;/b&gt;</li>" in page
 
 
 def test_saved_rules_are_tested_against_a_past_alert(team: Team) -> None:

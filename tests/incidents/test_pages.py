@@ -144,10 +144,16 @@ def test_user_input_is_escaped(browser_for, ian, environment):
 
 def test_incident_list_filters_and_paginates(browser_for, ian, environment):
     for number in range(30):
-        IncidentFactory(environment=environment, title=f"Number {number:02}", severity=f"P{number % 4}")
+        incident = IncidentFactory(environment=environment, title=f"Number {number:02}", severity=f"P{number % 4}")
+        if number:
+            lifecycle.resolve(incident, by=ian, note="Recovered.", anyway=True)
     browser = browser_for(ian)
     html = browser.get("/incidents/").content.decode()
-    assert html.count("data-incident=") == 25  # the page size
+    assert html.count("data-incident=") == 26  # the open incident and a page of resolved ones
+    assert html.count("is-resolved") == 25
+    first_page = browser.get("/incidents/").context["incidents"]
+    assert first_page.rows[0].title == "Number 00"
+    assert len(browser.get(f"/incidents/{first_page.next_url}").context["incidents"]) == 4
     assert "Show older" in html
     assert browser.get("/incidents/", {"severity": "P2"}).content.decode().count("data-incident=") == 7
     assert browser.get("/incidents/", {"q": "number 07"}).content.decode().count("data-incident=") == 1

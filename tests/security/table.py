@@ -351,6 +351,7 @@ DEPLOYMENTS = {
     "readiness:override": requires(PROPOSE, ADMINISTER, body=REASON),
     "api:override_readiness_requirement": api_write(PROPOSE, ADMINISTER, body=REASON),
     "freezes:list": INTERNAL_ONLY,
+    "freezes:new": requires(FREEZE),
     "POST freezes:list": requires(FREEZE, body={**REASON, "stops": "deployments", "scope": "organisation"}),
     "deployments:release_production_accounts": requires(ADMINISTER),
     "deployments:mark_separate": requires(ADMINISTER),
@@ -732,6 +733,7 @@ ROLLBACKS = {
 REVISION_BODY = {"number": "1"}
 LEARNING = {
     "metrics:list": INTERNAL_ONLY,
+    "metrics:performance": INTERNAL_ONLY,
     "metrics:detail": INTERNAL_ONLY,
     "segregation_of_duties:changes": INTERNAL_ONLY,
     "segregation_of_duties:create_bundle": INTERNAL_ONLY,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest
 
 from apps.accounts.rest_api.references import get_viewer
@@ -12,6 +12,8 @@ from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.core.api.responses import ItemT, Page
 from apps.core.list_pages import ListPage, update_query_string
 from apps.core.pagination import DEFAULT_LIMIT, KeysetPage, ModelT, read_keyset_page
+
+MAX_PINNED_ROWS = 50
 
 
 def get_keyset_page(
@@ -44,3 +46,16 @@ def paginate_history(
     next_page_url = update_query_string(request, after=page.next_cursor) if page.next_cursor else ""
     # Keyset cursors only lead forward, so the link back goes to the first page.
     return ListPage(page.rows, previous_url=first_page_url, next_url=next_page_url)
+
+
+def paginate_pinned_first(request: HttpRequest, queryset: QuerySet[ModelT], *, pinned: Q, order: str) -> ListPage:
+    """Return a page of a history whose first page starts with the rows that match `pinned`.
+
+    Matching rows beyond MAX_PINNED_ROWS keep their place in the history.
+    """
+    visible_rows = filter_by_visibility(queryset, get_visibility(get_viewer(request)))
+    pinned_rows = list(visible_rows.filter(pinned).order_by(order, "id")[:MAX_PINNED_ROWS])
+    other_rows = queryset.exclude(pk__in=[row.pk for row in pinned_rows])
+    page = paginate_history(request, other_rows, order=order)
+    is_first_page = not page.previous_url
+    return page.with_rows([*pinned_rows, *page]) if is_first_page else page

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from uuid import UUID
 
 from django.contrib import messages
@@ -20,7 +21,7 @@ from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import ApprovalRequest, BreakGlass
+from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.approvals.requests.confirmation import confirm_request
@@ -32,28 +33,39 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
 
 
+@dataclass(frozen=True)
+class PendingApprovals:
+    """What awaits a user, and the other open requests that they may see."""
+
+    awaiting_vote: list[ApprovalRequest]
+    other_requests: list[ApprovalRequest]
+    acknowledgements: list[PendingAcknowledgement]
+    unreviewed_session: BreakGlass | None
+
+
 @require_GET
 def approval_request_list(request: Request) -> HttpResponse:
     """List the user's pending votes, acknowledgements and recent votes, then the other visible open requests."""
-    awaiting_vote = lifecycle.list_awaiting_vote(request.person)
+    recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
+    context = {**vars(load_pending_approvals(request.person)), "recent_votes": recent_votes, "now": database_now()}
+    return render(request, "approvals/request_list.html", context)
+
+
+def load_pending_approvals(person: Person) -> PendingApprovals:
+    awaiting_vote = lifecycle.list_awaiting_vote(person)
     visible_requests = [
         approval_request
-        for approval_request in lifecycle.get_open_requests(request.organisation.pk)
-        if can_see(request.person, approval_request) and may(request.person, SEE_INTERNAL, approval_request)
+        for approval_request in lifecycle.get_open_requests(person.organisation_id)
+        if can_see(person, approval_request) and may(person, SEE_INTERNAL, approval_request)
     ]
     # Requests that are approved together are listed once. The first is kept, so `awaiting_vote` takes precedence.
     distinct_requests = keep_one_per_decision([*awaiting_vote, *visible_requests])
-    other_requests = [candidate for candidate in distinct_requests if candidate not in awaiting_vote]
-    recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
-    context = {
-        "awaiting_vote": awaiting_vote,
-        "other_requests": other_requests,
-        "recent_votes": recent_votes,
-        "acknowledgements": list(acknowledgements.get_pending_for_person(request.person)),
-        "unreviewed_session": _find_session_to_review(request.person),  # a break-glass session
-        "now": database_now(),
-    }
-    return render(request, "approvals/request_list.html", context)
+    return PendingApprovals(
+        awaiting_vote=awaiting_vote,
+        other_requests=[candidate for candidate in distinct_requests if candidate not in awaiting_vote],
+        acknowledgements=list(acknowledgements.get_pending_for_person(person)),
+        unreviewed_session=_find_session_to_review(person),
+    )
 
 
 def _find_session_to_review(person: Person) -> BreakGlass | None:

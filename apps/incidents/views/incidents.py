@@ -5,12 +5,13 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
+from django.db.models import Q
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import paginate_history
+from apps.accounts.rest_api.pagination import paginate_pinned_first
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error, clean_or_raise
@@ -36,13 +37,13 @@ from apps.timeline import entries as audit_entries
 
 @require_GET
 def incident_list(request: Request) -> HttpResponse:
-    """List the incidents, latest first, with filters."""
+    """List the incidents, open ones first, with filters."""
     if not can_see_internal(request.person):
         return redirect("incidents:home")
     form = IncidentFilterForm(request.GET, person=request.person)
     incidents = form.apply(Incident.objects.visible_to(request.person).unmerged().with_related())
     incidents = filter_by_visibility(incidents, get_internal_visibility(request.person))
-    page = paginate_history(request, incidents, order="-declared_at")
+    page = paginate_pinned_first(request, incidents, pinned=Q(resolved_at=None), order="-declared_at")
     context = {"incidents": page, "form": form, "filtered": form.is_filtered}
     return render(request, "incidents/list.html", {**context, "may_declare": may_declare(request.person)})
 

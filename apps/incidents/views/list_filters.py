@@ -26,11 +26,11 @@ class IncidentFilterForm(forms.Form):
         widget=forms.SearchInput,
     )
     service = PickerField(label="Service", required=False, empty="All services", by_value=True)
-    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All"), *Severity.choices])
+    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All severities"), *Severity.choices])
     state = forms.ChoiceField(
-        label="State", required=False, choices=[("", "All"), ("active", "Active"), *IncidentState.choices]
+        label="Status", required=False, choices=[("", "All statuses"), ("active", "Active"), *IncidentState.choices]
     )
-    commander = PickerField(label="Commander", required=False, empty="Anyone")
+    commander = PickerField(label="Commander", required=False, empty="All commanders")
 
     def __init__(self, data: QueryDict | None, *, person: Person) -> None:
         super().__init__(data)

@@ -11,12 +11,12 @@ from apps.rollbacks.views.actions import (
 from apps.rollbacks.views.advice import advice_fragment, advice_page, create_choice, severity_suggestion
 from apps.rollbacks.views.commits import code_changes_fragment, code_changes_preview
 from apps.rollbacks.views.dry_run import dry_run_page
+from apps.rollbacks.views.list_page import rollback_list
 from apps.rollbacks.views.pages import (
     health_fragment,
     plan_json,
     progress_fragments,
     rollback_detail,
-    rollback_list,
     rollback_log,
     rollback_stream,
     run_log,

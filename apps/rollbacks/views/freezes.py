@@ -10,7 +10,7 @@ from django.db.models.functions import Coalesce
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
-from django.views.decorators.http import require_http_methods, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
@@ -83,10 +83,8 @@ def _list_visible_unfinished_runs(request: Request) -> list[BlockedRun]:
 def freeze_list(request: Request) -> HttpResponse:
     """List the freezes, which block rollbacks, and the pins, which block deployments. A POST creates a freeze."""
     permissions.may_see_freezes(request.person).raise_if_denied()
-    form = FreezeForm(request.person, request.POST or None, initial=request.GET.dict())
-    if form.is_valid() and form.create():
-        show_dst_notes(request, form)
-        return redirect("freezes:list")
+    if request.method == "POST":
+        return _create_freeze(request)
 
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
@@ -97,7 +95,6 @@ def freeze_list(request: Request) -> HttpResponse:
     past_freezes = visible_freezes.exclude(pk__in=[row.freeze.pk for row in rows])
     ended_at = Coalesce("lifted_at", "repeat_until", "ends_at", output_field=DateTimeField())
     context = {
-        "form": form,
         "freeze_rows": [row for row in rows if row.is_active],
         "scheduled_rows": sorted(scheduled_rows, key=lambda row: row.occurrence.starts_at),
         "past_freezes": past_freezes.order_by(ended_at.desc())[:MAX_PAST_FREEZES],
@@ -106,7 +103,23 @@ def freeze_list(request: Request) -> HttpResponse:
         "may_freeze": permissions.may_freeze_somewhere(request.person),
         "may_request_lift": permissions.may_request_lift(request.person),
     }
-    return render(request, "rollbacks/freezes.html", context, status=422 if form.is_bound else 200)
+    return render(request, "rollbacks/freezes.html", context)
+
+
+@require_GET
+def new_freeze(request: Request) -> HttpResponse:
+    """Show the form for a freeze. The query string can prefill it."""
+    permissions.may_freeze_somewhere(request.person).raise_if_denied()
+    form = FreezeForm(request.person, None, initial=request.GET.dict())
+    return render(request, "rollbacks/new_freeze.html", {"form": form})
+
+
+def _create_freeze(request: Request) -> HttpResponse:
+    form = FreezeForm(request.person, request.POST)
+    if form.is_valid() and form.create():
+        show_dst_notes(request, form)
+        return redirect("freezes:list")
+    return render(request, "rollbacks/new_freeze.html", {"form": form}, status=422)
 
 
 @require_POST

@@ -1,33 +1,27 @@
-"""Read-only views: the rollback list, the run page and its live fragments, and the rollback log."""
+"""Read-only views: the run page and its live fragments, and the rollback log."""
 
 from __future__ import annotations
 
 import json
-from collections import defaultdict
-from collections.abc import Iterable
 from uuid import UUID
 
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
-from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history, record_download
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.incidents import streams
-from apps.incidents.labels import get_label
 from apps.rollbacks.api.log import build_log_csv_response, get_log_queryset, iter_log_rows, serialize_log_row
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.progress.steps import load_logs
 from apps.rollbacks.progress.timeline import list_run_entries
 from apps.rollbacks.views import run_page
-from apps.rollbacks.views.forms import FilterForm
 from apps.rollbacks.views.panel import build_page_context
 from apps.rollbacks.views.viewer_context import (
     get_minimal_rollback_or_404,
@@ -35,43 +29,6 @@ from apps.rollbacks.views.viewer_context import (
 )
 
 MAX_FULL_LOG_LINES = 500  # per step
-
-
-@require_GET
-def rollback_list(request: Request) -> HttpResponse:
-    """List rollbacks, latest first, with filters. A group (a rollback of several environments) gets one row."""
-    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    form = FilterForm(request.GET, person=request.person)
-    matching_runs = form.apply(Rollback.objects.visible_to(request.person))
-    runs = filter_by_visibility(matching_runs, get_internal_visibility(request.person))
-    runs = runs.first_per_group().select_related(
-        "service", "environment", "approval_request", "incident", "requester", "group__joint_approval"
-    )
-    page = paginate_history(request, runs, order="-proposed_at")
-    environments_by_group = _describe_group_environments(request.person, page)
-    for run in page:
-        run.group_environments = environments_by_group.get(run.group_id, "")
-        run.incident_label = get_label(run.incident, get_visibility(request.person))
-    context = {
-        "rollbacks": page,
-        "form": form,
-        "filtered": form.is_filtered,
-    }
-    return render(request, "rollbacks/list.html", context)
-
-
-def _describe_group_environments(person: Person, runs: Iterable[Rollback]) -> dict[UUID | None, str]:
-    """Name the environments that `person` can see in each of the runs' groups. At most one query."""
-    group_ids = [run.group_id for run in runs if run.group_id]
-    members = Rollback.objects.visible_to(person).filter(group__in=group_ids)
-    members = filter_by_visibility(members, get_internal_visibility(person))
-    environments_by_group = defaultdict(list)
-    for member in members.select_related("environment__service").order_by("number"):
-        environments_by_group[member.group_id].append(member.environment)
-    return {
-        group_id: format_environments(environments, len(environments))
-        for group_id, environments in environments_by_group.items()
-    }
 
 
 @require_GET

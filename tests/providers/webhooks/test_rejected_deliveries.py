@@ -73,7 +73,6 @@ def test_pages_and_api_list_only_the_organisations_rejections(monitor: Connectio
     browser, list_url = sign_in(admin), reverse("providers:rejected_deliveries")
     for url, reasons in {
         list_url: ["malformed", "unauthenticated"],
-        reverse("detection:alerts"): ["malformed", "unauthenticated"],
         f"{list_url}?reason=malformed": ["malformed"],
         f"{list_url}?connection={monitor.pk}": ["unauthenticated"],
         reverse("providers:connection", args=[monitor.pk]): ["unauthenticated"],
@@ -81,6 +80,7 @@ def test_pages_and_api_list_only_the_organisations_rejections(monitor: Connectio
         response = browser.get(url)
         assert [rejection.reason for rejection in response.context["rejections"]] == reasons
         assert response.text.count("data-reason=") == len(reasons)
+    assert browser.get(reverse("detection:alerts")).context["has_recent_rejection"]
     assert browser.get(f"{list_url}?connection=nonsense").status_code == 422
     for query, count in {"": 2, "?reason=malformed": 1, f"?connection={monitor.pk}": 1}.items():
         assert len(api_client_for(admin).get(f"/api/v1/rejected-deliveries{query}").json()["items"]) == count

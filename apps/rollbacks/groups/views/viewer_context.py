@@ -194,7 +194,7 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
         "scope": f"environment:{environment.pk}",
         "reason": f"Halt {progress.group.reference}",
     }
-    return f"{reverse('freezes:list')}?{urlencode(initial)}#new-freeze"
+    return f"{reverse('freezes:new')}?{urlencode(initial)}"
 
 
 def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:

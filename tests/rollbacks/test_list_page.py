@@ -1,0 +1,22 @@
+"""The list of rollbacks and pending approvals."""
+
+from apps.deployments import lifecycle as deployments
+from apps.deployments.freezes.lifecycle import freeze_all
+from tests.accounts.conftest import sign_in
+
+
+def test_rollback_is_listed_once_and_marked_for_its_approvers(scenario):
+    rollback = scenario.propose()
+    (approver_row,) = sign_in(scenario.ava).get("/rollbacks/").context["rows"]
+    (requester_row,) = sign_in(scenario.rae).get("/rollbacks/").context["rows"]
+    assert approver_row.run == requester_row.run == rollback
+    assert approver_row.viewer_task
+    assert not requester_row.viewer_task
+
+
+def test_other_approval_requests_are_listed_unless_filtered(scenario):
+    freeze = freeze_all(scenario.rae.organisation, by=scenario.rae, stops="deployments", reason="Audit")
+    lift_request = deployments.request_lift(freeze, by=scenario.rae, reason="The audit is over")
+    browser = sign_in(scenario.rae)
+    assert [row.id for row in browser.get("/rollbacks/").context["rows"]] == [lift_request.pk]
+    assert browser.get("/rollbacks/?state=failed").context["rows"] == []
