@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from apps.accounts.actors import Principal
-from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, may_in_any_scope
 from apps.core.base_path import with_base_path, without_base_path
 
@@ -71,7 +71,7 @@ INSIGHT_PAGES = (
     MenuItem("Insights", "/incident-metrics/", keywords="metrics mttr dora"),
     MenuItem("Targets", "/incident-metrics/performance/", keywords="metrics"),
     MenuItem("Rollback log", "/rollbacks/log/"),
-    MenuItem("Change report", "/audit/changes/", keywords="segregation of duties"),
+    MenuItem("Change report", "/audit/changes/", SEE, keywords="segregation of duties", is_organisation_wide=True),
 )
 SETTINGS_PAGES = (
     MenuItem("Getting started", "/start/", ADMINISTER, group="Organisation"),

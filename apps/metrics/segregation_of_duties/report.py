@@ -21,8 +21,8 @@ BUILT_IN_AUTHOR = "Rollback Portal"
 LOADED_FIELDS = (
     *("organisation", "number", "state", "approved_at", "incident", "plan", "plan_hash"),
     *("group__number", "group__joint_approval__content_hash", "group_stage"),
-    *("requester__name", "service__slug", "environment__name"),
-    *("revision__number", "revision__published_by__name", "revision__playbook__slug"),
+    *("requester__name", "service__slug", "environment__name", "environment__service__name"),
+    *("revision__number", "revision__published_by__name", "revision__playbook__slug", "revision__playbook__name"),
     *(
         "approval_request__rule",
         "approval_request__requested_at",

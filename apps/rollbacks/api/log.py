@@ -22,6 +22,7 @@ LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
+    "kind", "environment__service__name",
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
 
@@ -55,7 +56,7 @@ def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_
 def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Load the fields of a log row, and annotate each run with the names of its `approvers`."""
     rollbacks = rollbacks.only(*LOG_FIELDS).select_related(
-        "service", "environment", "incident", "requester", "approval_request", "group__joint_approval"
+        "service", "environment__service", "incident", "requester", "approval_request", "group__joint_approval"
     )
     # The votes are on the pre-approval request if there is one, and otherwise on the run's own request.
     # Coalesce would do the same, but row-level security would stop Postgres from using an index (it is not leakproof).
