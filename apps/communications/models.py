@@ -64,6 +64,7 @@ class Update(OrganisationRow):
     incident = TenantForeignKey("incidents.Incident", related_name="updates")
     audience = models.CharField(max_length=12)
     phase = models.CharField(max_length=16)
+    subject = models.CharField(max_length=200, blank=True, default="", db_default="")
     text = models.TextField()
     author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(db_default=Now(), editable=False)
@@ -93,6 +94,11 @@ class Update(OrganisationRow):
         """The display name of the phase."""
         return str(IncidentState(self.phase).label)
 
+    @property
+    def headline(self) -> str:
+        """The subject of its emails and the first line of its chat messages."""
+        return self.subject or f"{self.phase_label}: {self.incident.title}"
+
 
 class PendingUpdate(OrganisationRow):
     """An external update whose exact text is pending approval. Immutable; once posted it becomes an Update."""
@@ -102,6 +108,7 @@ class PendingUpdate(OrganisationRow):
     author = TenantForeignKey("accounts.Person", related_name="+")
     audience = models.CharField(max_length=12)
     phase = models.CharField(max_length=16)
+    subject = models.CharField(max_length=200, blank=True, default="", db_default="")
     text = models.TextField()
     next_update_minutes = models.PositiveIntegerField(null=True)
     corrects = TenantForeignKey(Update, null=True, related_name="+")  # the update that this one corrects
@@ -118,12 +125,15 @@ class PendingUpdate(OrganisationRow):
 
     @property
     def content(self) -> bytes:
-        """The bytes being approved: incident, audience, phase, next update interval and text.
+        """The bytes being approved: the subject if any, incident, audience, phase, next update interval and text.
 
         PostgreSQL builds the same string, so any change to this format must also be made in the database.
         """
         minutes = "" if self.next_update_minutes is None else str(self.next_update_minutes)
-        return "\n".join((str(self.incident_id), self.audience, self.phase, minutes, self.text)).encode()
+        lines = [str(self.incident_id), self.audience, self.phase, minutes, self.text]
+        if self.subject:
+            lines.insert(0, self.subject)
+        return "\n".join(lines).encode()
 
     @property
     def phase_label(self) -> str:

@@ -67,7 +67,7 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     assert delivery.deliver_due() == 1
     (mail,) = smtp_server.mails
     assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approval needed")
-    link = urlsplit(mail.get_content().split()[-1]).path
+    link = urlsplit(mail.get_body(("plain",)).get_content().split()[-1]).path
     assert browser_for(ian).get(link).url == "/incidents/"
     assert Notification.objects.get().opened_at is None, "opening by another user must not count"
     assert browser_for(mia).get(link).url == "/incidents/"

@@ -39,7 +39,8 @@ def test_template_has_no_inline_code_or_unescaped_output(name: str) -> None:
     text = read_template(name)
     violations = [label for label, pattern in INLINE_CODE_PATTERNS.items() if pattern.search(text)]
     violations += ["unescaped text"] if UNESCAPED_RE.search(text) else []
-    assert violations == []
+    needs_inline_styles = name == "email/layout.html"  # mail clients load no stylesheets
+    assert violations == (["inline style"] if needs_inline_styles else [])
 
 
 def test_streamed_fragments_are_discovered() -> None:

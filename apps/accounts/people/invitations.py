@@ -21,6 +21,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.people import invite_links
+from apps.core.email_layout import render_email
 from apps.core.task_isolation import process_each
 
 log = logging.getLogger("apps.accounts")
@@ -70,7 +71,7 @@ def send_invitation(person: Person) -> bool:
         subject = " ".join(subject.split())  # a header cannot contain line breaks
     try:
         body = render_to_string("account/email/invitation.txt", context)
-        send_mail(subject, body, None, [person.email])
+        send_mail(subject, body, None, [person.email], html_message=render_email(subject, body))
     except (SMTPException, OSError):
         log.exception("Failed to send the invitation email to user %s.", person.pk)
         return False

@@ -22,6 +22,7 @@ from apps.accounts.events import PASSWORD_CHANGED
 from apps.accounts.models import User
 from apps.accounts.sessions import list_active_people
 from apps.accounts.sign_in import audit
+from apps.core.email_layout import render_email
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
 
@@ -64,7 +65,9 @@ class AccountAdapter(DefaultAccountAdapter):
 
     def _send_reset_email(self, email: str, context: dict[str, object]) -> None:
         try:
-            self.send_mail("account/email/password_reset_key", email, context)
+            message = self.render_mail("account/email/password_reset_key", email, context)
+            message.attach_alternative(render_email(message.subject, message.body), "text/html")
+            message.send()
         except (SMTPException, OSError):
             log.exception("Failed to send the password reset email.")
         finally:

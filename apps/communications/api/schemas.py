@@ -40,6 +40,7 @@ class StatusUpdateResponse(ResponseSchema):
     incident: UUID
     audience: Visibility
     phase: str = Field(description="The incident state that the update announces")
+    subject: str | None = Field(description="Email subject, if the author set one")
     text: str
     channel: str | None = Field(description="Chat channel of an internal update")
     author: str | None = Field(description="The author's name")
@@ -55,6 +56,7 @@ class StatusUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             phase=update.phase,
+            subject=update.subject or None,
             text=update.text,
             channel=update.channel or None,
             author=update.author.name if update.author else None,
@@ -72,6 +74,7 @@ class PendingUpdateResponse(ResponseSchema):
     incident: UUID
     audience: Visibility
     phase: str = Field(description="The incident state that the update announces")
+    subject: str | None = Field(description="Email subject, if the author set one")
     text: str
     author: str = Field(description="The author's name")
     next_update_minutes: int | None
@@ -89,6 +92,7 @@ class PendingUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             phase=update.phase,
+            subject=update.subject or None,
             text=update.text,
             author=update.author.name,
             next_update_minutes=update.next_update_minutes,

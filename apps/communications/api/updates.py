@@ -53,6 +53,10 @@ class NewUpdate(rest_api.Body):
 
     audience: Annotated[str, rest_api.OneOf(Visibility)]
     text: str = ""
+    subject: str | None = Field(
+        None,
+        description="Email subject. Defaults to the template's subject, or else the phase and the incident's title",
+    )
     template: str | None = Field(None, description="Name of a message template in the incident's playbook")
     phase: Annotated[str, rest_api.OneOf(IncidentState)] | None = Field(
         None, description="Defaults to the incident's current state"
@@ -134,22 +138,25 @@ def create_update(
 
     text = body.text
     channel = body.channel
+    subject = body.subject
     if not text and body.template:
         template = render_template(incident, body.template)
         if template.problem:
             raise InvalidInputError(
                 f"{template.problem} The update was not posted.",
                 field="template",
-                missing=fact_check.find_placeholders(template.text),
+                missing=fact_check.find_placeholders(f"{template.subject} {template.text}"),
             )
         text = template.text
         if channel is None:
             channel = template.channel
+        if subject is None:
+            subject = template.subject
     if not text:
         raise InvalidInputError("Either text or template is required.", field="text")
 
     # The decorator runs the returned function in a transaction.
-    return lambda: _post_update(request, incident, body, text, channel or "")
+    return lambda: _post_update(request, incident, body, text, channel or "", subject or "")
 
 
 @router.put(
@@ -185,7 +192,7 @@ def exclude_from_status_page(
 
 
 def _post_update(
-    request: Request, incident: Incident, body: NewUpdate, text: str, channel: str
+    request: Request, incident: Incident, body: NewUpdate, text: str, channel: str, subject: str
 ) -> Status[StatusUpdateResponse | PendingUpdateResponse]:
     outcome = lifecycle.post_update(
         incident,
@@ -195,6 +202,7 @@ def _post_update(
         next_update_minutes=body.next_update_minutes,
         phase=body.phase,
         channel=channel,
+        subject=subject,
     )
     return _build_response(outcome, 201)
 

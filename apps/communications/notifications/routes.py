@@ -113,10 +113,9 @@ def send_to_newly_due_routes(incident: Incident) -> int:
 
 def build_route_message(update: Update, route_audience: str) -> MessageText:
     """Return the subject and body that a notification rule sends. Only internal rules get a link to the portal."""
-    headline = f"{update.phase_label}: {update.incident.title}"
     link = f"{settings.BASE_URL}{update.incident.status_url}" if route_audience == Visibility.INTERNAL else ""
-    lines = (headline, update.text, _format_next_update(update), link)
-    return MessageText(headline, "\n".join(line for line in lines if line))
+    lines = (update.headline, update.text, _format_next_update(update), link)
+    return MessageText(update.headline, "\n".join(line for line in lines if line))
 
 
 def _resolve_for_past_routes(update: Update) -> int:

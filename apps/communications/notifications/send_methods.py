@@ -32,6 +32,7 @@ from apps.communications.outbox.outbox import CORRECTION_PREFIX
 from apps.communications.people.page_links import get_acknowledgement_url, get_outgoing_text
 from apps.communications.people.portal_email import send_email
 from apps.communications.people.push_service import send_push
+from apps.core.email_layout import render_email
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
@@ -110,6 +111,9 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
         return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message))
 
     call = build_call(content)
+    if is_email_provider(provider.slug):
+        html = render_email(content.subject or content.title, content.text, sender=notification.organisation.name)
+        call = _add_optional_parameters(provider, call, html=html)
     if is_paging and not is_pager_follow_up and notification.incident:
         incident_url = settings.BASE_URL + notification.incident.get_absolute_url()
         call = _add_optional_parameters(provider, call, details=notification.text, url=incident_url)

@@ -23,7 +23,7 @@ from apps.communications.status_page.incident_entries import list_entries
 from apps.communications.subscribers.email_texts import build_update_email
 from apps.communications.updates.fact_check import find_placeholders
 from apps.communications.updates.lifecycle import MAX_TEXT_LENGTH
-from apps.communications.updates.message_templates import fill_template
+from apps.communications.updates.message_templates import MessageTemplate, fill_template
 from apps.communications.updates.posting import VISIBLE_AUDIENCES
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
@@ -78,11 +78,11 @@ class TemplateRenderer:
             text = clean_text(template.text, "text", limit=MAX_TEXT_LENGTH)
         except InvalidInputError as error:
             return MessagePreview(error=f"This message cannot be posted: {error.message}")
-        update = self._build_update(template.audience, text, template.channel)
+        update = self._build_update(template, text)
         renderings = [*self._render_chat(update), *self._render_email(update), *self._render_status_pages(update)]
         return MessagePreview(renderings, list(self._iter_notes(message, update)))
 
-    def _build_update(self, audience: str, text: str, channel: str) -> Update:
+    def _build_update(self, template: MessageTemplate, text: str) -> Update:
         """Return an unsaved update of an unsaved incident."""
         now = timezone.now()
         cadence = self.definition.update_cadence_minutes
@@ -92,10 +92,11 @@ class TemplateRenderer:
             id=new_id(),
             organisation=self.organisation,
             incident=incident,
-            audience=audience,
+            audience=template.audience,
             phase=IncidentState.ROLLING_BACK,
             text=text,
-            channel=channel,
+            subject=template.subject,
+            channel=template.channel,
             created_at=now,
             next_update_at=now + timedelta(minutes=cadence) if cadence else None,
         )
@@ -214,7 +215,7 @@ class TemplateRenderer:
 
     def _iter_notes(self, message: Message, update: Update) -> Iterator[str]:
         """Yield notes on missing values, mentions and ignored fields. `update` is the template `message`, filled in."""
-        for name in find_placeholders(update.text):
+        for name in find_placeholders(f"{update.subject} {update.text}"):
             yield f"[[{name}]] has no value. The sender must replace it before posting."
         if update.audience == Visibility.INTERNAL:
             slugs = dict.fromkeys(ROLE_MENTION_RE.findall(update.text))
@@ -223,5 +224,3 @@ class TemplateRenderer:
                 yield f"In chat, this message mentions {join_names(roles, 'and')}."
         elif message.channel:
             yield f"Not posted in {message.channel}: only internal messages go to a named channel."
-        if message.subject:
-            yield "The subject appears only in the print view. Emails use the incident's state and title."

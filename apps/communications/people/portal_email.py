@@ -9,10 +9,11 @@ from urllib.parse import urlsplit
 from anymail.exceptions import AnymailError, AnymailRecipientsRefused
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.core.mail import EmailMessage
+from django.core.mail import EmailMultiAlternatives
 
 from apps.communications.models import Notification
 from apps.communications.people.page_links import get_outgoing_text
+from apps.core.email_layout import render_email
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 from rollback_portal.sdk.shared.smtp_replies import ReplyKind, SmtpReply, format_reply
 
@@ -24,9 +25,10 @@ def send_email(notification: Notification, attempt: AttemptContext) -> Outcome:
     assert notification.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"
     headers = {"Message-ID": f"<{notification.pk}@{host}>", "Auto-Submitted": "auto-generated"}
-    message = EmailMessage(
-        notification.subject, get_outgoing_text(notification), to=[notification.person.email], headers=headers
-    )
+    text = get_outgoing_text(notification)
+    html = render_email(notification.subject, text, sender=notification.organisation.name)
+    message = EmailMultiAlternatives(notification.subject, text, to=[notification.person.email], headers=headers)
+    message.attach_alternative(html, "text/html")
     holds_lease = attempt.permit()
     if not holds_lease:
         return Outcome(OutcomeKind.NOT_SENT, "Another worker is sending this email.")

@@ -42,9 +42,8 @@ def build_update_email(update: Update, page_url: str) -> MessageText:
         paragraphs.append(status_labels.EMAIL_NEXT_UPDATE.format(time=next_update_time))
     if page_url:
         paragraphs.append(status_labels.EMAIL_STATUS_PAGE.format(page=page_url))
-    subject = f"{update.phase_label}: {incident.title}"[:200]
     body = "\n\n".join(filter(None, paragraphs))
-    return MessageText(subject, body)
+    return MessageText(update.headline, body)
 
 
 SIGNER = Signer(salt="communications.subscription", sep=".")

@@ -136,7 +136,12 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
         apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
-    fields = {"audience": pending_update.audience, "phase": pending_update.phase, "text": pending_update.text}
+    fields = {
+        "audience": pending_update.audience,
+        "phase": pending_update.phase,
+        "subject": pending_update.subject,
+        "text": pending_update.text,
+    }
     try:
         publish_update(
             incident,
@@ -172,8 +177,10 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     pending_update = PendingUpdate.objects.select_related("author", "corrects").get(approval_request=approval_request)
     minutes = pending_update.next_update_minutes
     replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
+    subject_facts = [Fact("Subject", pending_update.subject)] if pending_update.subject else []
     return [
         Fact("Audience", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
+        *subject_facts,
         Fact("Message", pending_update.text),
         *replaced_facts,
         Fact("Phase", pending_update.phase_label),

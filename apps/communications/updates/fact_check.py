@@ -109,18 +109,18 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     )
 
 
-def validate_text(incident: Incident, audience: str, text: str) -> None:
+def validate_text(incident: Incident, audience: str, text: str, *, field: str = "text") -> None:
     """Raise InvalidInputError for unfilled placeholders, or for an external update that contradicts the facts."""
     if missing := find_placeholders(text):
         raise InvalidInputError(
             f"Fill in these placeholders: {', '.join(missing)}. The update was not posted.",
-            field="text",
+            field=field,
             missing=missing,
         )
     if audience == Visibility.INTERNAL:
         return
     if contradictions := list(iter_contradictions(text, collect_facts(incident))):
-        raise InvalidInputError(f"{' '.join(contradictions)} The update was not posted.", field="text", code="untrue")
+        raise InvalidInputError(f"{' '.join(contradictions)} The update was not posted.", field=field, code="untrue")
 
 
 def list_data_losses(incident: Incident) -> list[str]:

@@ -12,6 +12,7 @@ from django.utils.datastructures import MultiValueDict
 from apps.accounts.models import Person
 from apps.communications.permissions import may_post_update, may_write_update
 from apps.communications.status_labels import PHASES
+from apps.communications.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.core.exceptions import PermissionResult
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
@@ -45,6 +46,7 @@ class UpdateForm(forms.Form):
     """A status update: text, audience, phase and time of the next update."""
 
     audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
+    subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     text = forms.CharField(
         label="Message",
         max_length=4000,

@@ -24,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event, Visibility
 
 MAX_TEXT_LENGTH = 4000
+MAX_SUBJECT_LENGTH = 200
 MAX_CHANNEL_LENGTH = 80
 DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
@@ -38,6 +39,7 @@ def post_update(
     next_update_minutes: int | None = None,
     phase: str | None = None,
     channel: str = "",
+    subject: str = "",
 ) -> Update | ApprovalRequest:
     """Post an update to an audience (internal, stakeholder or public), optionally scheduling the next one.
 
@@ -54,11 +56,14 @@ def post_update(
     fields = {
         "audience": _validate_audience(audience),
         "text": clean_text(text, "text", limit=MAX_TEXT_LENGTH),
+        "subject": clean_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False),
         "phase": _validate_phase(phase or incident.state),
     }
     if fields["audience"] == Visibility.INTERNAL and channel.strip():
         fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
     fact_check.validate_text(incident, fields["audience"], fields["text"])
+    if fields["subject"]:
+        fact_check.validate_text(incident, fields["audience"], fields["subject"], field="subject")
 
     duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:

@@ -8,8 +8,10 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 from django.urls import reverse
 from django.utils import timezone
+from django.utils.text import Truncator
 
 from apps.checks.readings import get_current_readings as get_probe_metrics
+from apps.communications.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.incidents import affected, scope
@@ -42,6 +44,7 @@ class MessageTemplate:
     cadence_minutes: int | None
     channel: str = ""  # chat channel, for internal messages
     problem: str = ""
+    subject: str = ""
 
 
 def list_templates(incident: Incident) -> list[MessageTemplate]:
@@ -71,12 +74,14 @@ def _add_templates(templates: dict[str, MessageTemplate], definition: Definition
 def fill_template(message: Message, definition: Definition, variables: dict[str, object]) -> MessageTemplate:
     """Fill in one of the playbook's messages. `variables` override the defaults of the playbook's inputs."""
     variables = {**_get_playbook_variables(definition), **variables}
+    subject = " ".join(_fill_variables(message.subject, variables).split())
     return MessageTemplate(
         name=message.name,
         audience=message.audience.value,
         text=_fill_variables(message.text, variables),
         cadence_minutes=definition.update_cadence_minutes,
         channel=_fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
+        subject=Truncator(subject).chars(MAX_SUBJECT_LENGTH),
     )
 
 
@@ -95,11 +100,12 @@ def render_template(incident: Incident, name: str) -> MessageTemplate:
 
 def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTemplate:
     placeholder = f"[[{ERROR_RATE_VARIABLE}]]"
-    if placeholder not in template.text:
+    if placeholder not in template.text and placeholder not in template.subject:
         return template
     measurement = fetch_error_rate(incident)
     text = template.text.replace(placeholder, measurement.text or placeholder)
-    return replace(template, text=text, problem=measurement.problem)
+    subject = template.subject.replace(placeholder, measurement.text or placeholder)
+    return replace(template, text=text, subject=subject, problem=measurement.problem)
 
 
 def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:

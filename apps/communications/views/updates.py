@@ -173,6 +173,7 @@ def get_template_values(template: MessageTemplate) -> dict[str, str]:
     next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"
     return {
         "audience": template.audience,
+        "subject": template.subject,
         "text": template.text,
         "next_update_minutes": next_update_minutes,
         "channel": template.channel,

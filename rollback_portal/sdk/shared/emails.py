@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from html import escape
 from typing import Any
 
 from anymail.exceptions import AnymailInvalidAddress
@@ -99,6 +100,12 @@ def build_unsubscribe_headers(url: str) -> dict[str, str]:
 def build_unsubscribe_footer(url: str) -> str:
     """Return a plain-text footer with the unsubscribe URL, for clients without an unsubscribe button."""
     return f"\n\n-- \nManage your subscription or unsubscribe:\n{url}\n"
+
+
+def insert_unsubscribe_link(html: str, url: str) -> str:
+    """Replace the comment `<!-- unsubscribe -->` in an HTML email with the recipient's unsubscribe link."""
+    link = f'<a href="{escape(url)}">Manage your subscription or unsubscribe</a>'
+    return html.replace("<!-- unsubscribe -->", link)
 
 
 def _validate_recipients(recipients: Sequence[str]) -> list[str]:

@@ -10,7 +10,12 @@ from email.policy import EmailPolicy
 from email.utils import formatdate
 from typing import Any
 
-from rollback_portal.sdk.shared.emails import build_unsubscribe_footer, build_unsubscribe_headers, parse_email_address
+from rollback_portal.sdk.shared.emails import (
+    build_unsubscribe_footer,
+    build_unsubscribe_headers,
+    insert_unsubscribe_link,
+    parse_email_address,
+)
 
 
 class UnfoldedUnsubscribePolicy(EmailPolicy):
@@ -52,6 +57,8 @@ def build_email(
             message[header] = value
     message.set_content(text, cte="quoted-printable")  # some servers relay only ASCII
     if html := content.get("html"):
+        if unsubscribe_url:
+            html = insert_unsubscribe_link(html, unsubscribe_url)
         message.add_alternative(html, subtype="html", cte="quoted-printable")
     return message
 

@@ -25,6 +25,7 @@ from rollback_portal.sdk.shared.emails import (
     build_unsubscribe_footer,
     build_unsubscribe_headers,
     deduplicate_recipients,
+    insert_unsubscribe_link,
     map_unsubscribe_urls,
     normalise_email,
 )
@@ -68,4 +69,6 @@ def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], ma
     for email_payload, recipient in zip(emails, recipients, strict=True):
         if unsubscribe_url := unsubscribe_urls.get(recipient):
             email_payload["text"] += build_unsubscribe_footer(unsubscribe_url)
+            if html:
+                email_payload["html"] = insert_unsubscribe_link(html, unsubscribe_url)
     return emails
