@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from apps.accounts.actors import Principal
-from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, may_in_any_scope
 from apps.core.base_path import with_base_path, without_base_path
 
@@ -64,7 +64,7 @@ PLAYBOOK_PAGES = (
 TEMPLATE_PAGES = (MenuItem("Message templates", "/message-templates/", keywords="slack email"),)
 STATUS_PAGES = (
     MenuItem("Status page", "/status-page/", ADMINISTER),
-    MenuItem("Maintenance", "/maintenance/"),
+    MenuItem("Maintenance", "/maintenance/", COMMUNICATE),
     MenuItem("Subscribers", "/subscribers/", ADMINISTER),
 )
 INSIGHT_PAGES = (
@@ -168,6 +168,8 @@ def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
         return []
     organisation_permissions = get_permissions(viewer)
     permissions = {SEE_INTERNAL, *organisation_permissions}
+    if may_in_any_scope(viewer, COMMUNICATE):
+        permissions.add(COMMUNICATE)
     pages = [page for page in MENU_PAGES.values() if page.permission in permissions]
     if organisation_permissions.isdisjoint({SEE_INTERNAL, ADMINISTER}):
         return [page for page in pages if not page.is_organisation_wide]

@@ -231,7 +231,7 @@ class CommunicationsConfig(AppConfig):
 
     def _register_page_hooks(self) -> None:
         """Register the status page's live streams, and the sources of an incident's follow-ups."""
-        from apps.communications.status_page import live, shared_links
+        from apps.communications.status_page import live, shared_links, stakeholder_home
         from apps.communications.updates import playbook_messages, posting
         from apps.incidents.commitments import register_follow_up_source
         from apps.incidents.merging import register_merge_handler
@@ -242,6 +242,12 @@ class CommunicationsConfig(AppConfig):
             concerns=live.is_affected_by,
             render=live.render_newest_first,
             needs_refresh=live.is_ongoing,
+        )
+        stream.register_topic(
+            stakeholder_home.TOPIC,
+            concerns=stakeholder_home.is_affected_by,
+            render=stakeholder_home.render_fragment,
+            needs_refresh=lambda key: True,  # health changes without events
         )
         stream.register_topic(
             live.OLDEST_FIRST,

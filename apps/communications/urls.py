@@ -12,6 +12,7 @@ from apps.communications.views import (
     reminders,
     routes,
     shared_links,
+    stakeholder_home,
     subscribers,
     subscriptions,
     updates,
@@ -19,6 +20,9 @@ from apps.communications.views import (
 
 app_name = "communications"
 urlpatterns = [
+    path("stakeholders/stream/", stakeholder_home.home_stream, name="home_stream"),
+    path("stakeholders/now/", stakeholder_home.home_poll, name="home_poll"),
+    path("stakeholders/history/", stakeholder_home.incident_history, name="history"),
     path("status/<uuid:pk>/", updates.incident_status, name="status"),
     path("status/<uuid:pk>/stream/", updates.status_stream, name="status_stream"),
     path("status/<uuid:pk>/now/", updates.status_fragment, name="status_poll"),

@@ -13,6 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods
 from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
+from apps.communications.views.stakeholder_home import render_stakeholder_home
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
 from apps.core.local_times import show_dst_notes
@@ -50,10 +51,9 @@ class DeclarationTriageForm(forms.Form):
 
 @require_GET
 def home(request: Request) -> HttpResponse:
-    """Show the overview to internal viewers, and a list of status pages to everyone else."""
+    """Show the overview to internal viewers, and the current status to everyone else."""
     if not can_see_internal(request.person):
-        incidents = Incident.objects.visible_to(request.person).unmerged().select_related("service")
-        return render(request, "incidents/stakeholder_home.html", {"incidents": incidents[:20]})
+        return render_stakeholder_home(request)
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     context = {
         "overview": overview.Overview(request.organisation.pk, get_internal_visibility(request.person)),

@@ -7,6 +7,7 @@ from apps.playbooks.views import (
     documents,
     exports,
     matrix,
+    message_templates,
     playbooks,
     revisions,
     sections,
@@ -48,6 +49,7 @@ urlpatterns = [
     path("playbooks/<slug:slug>/revisions/<int:number>/playbook.yaml", exports.download_yaml, name="yaml"),
     path("playbooks/<slug:slug>/revisions/<int:number>/restoration/", playbooks.restore_revision, name="restore"),
     path("playbooks/<slug:slug>/revisions/<int:number>/discard/", playbooks.discard_draft, name="discard"),
+    path("message-templates/", message_templates.edit_templates, name="message_templates"),
     path("matrix/", matrix.decision_matrix, name="matrix"),
     path("schema/playbook.v1.json", playbooks.playbook_schema, name="schema"),
 ]

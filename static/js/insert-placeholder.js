@@ -1,5 +1,5 @@
-// <button data-insert disabled>: inserts its text at the cursor. The target is the field named by an enclosing
-// [data-insert-into="id"], otherwise the editor's text field that had the focus last.
+// <button data-insert="text" disabled>: inserts the text at the cursor of the editor's field that had the focus last.
+// An enclosing [data-insert-into="id id"] limits the target to those fields, of which the first is the default.
 {
   const focusedFields = new WeakSet();
   let lastField = null;
@@ -21,10 +21,12 @@
   document.addEventListener("click", ({ target }) => {
     const button = target.closest?.("[data-insert]");
     if (!button) return;
-    const field = document.getElementById(button.closest("[data-insert-into]")?.dataset.insertInto) ?? lastField;
+    const allowedIds = button.closest("[data-insert-into]")?.dataset.insertInto.split(" ");
+    const isAllowed = !allowedIds || allowedIds.includes(lastField?.id);
+    const field = isAllowed ? lastField : document.getElementById(allowedIds[0]);
     if (!focusedFields.has(field)) field.setSelectionRange(field.value.length, field.value.length);
     field.focus();
     // Unlike setRangeText(), this keeps the undo history and fires the input event.
-    document.execCommand("insertText", false, button.textContent);
+    document.execCommand("insertText", false, button.dataset.insert);
   });
 }

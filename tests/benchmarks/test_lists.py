@@ -37,6 +37,7 @@ PAGES = (
     "/people/?find=person", "/people/access/", "/notification-rules/", "/automatic-rollbacks/",
     "/alert-rules/", "/status-page/", "/subscribers/", "/search/?q=service", "/search/?q=trouble",
     "/incident-metrics/performance/?by=service",
+    "/message-templates/",
 )  # fmt: skip
 LISTS = (
     "services",

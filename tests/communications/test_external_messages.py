@@ -141,7 +141,9 @@ def test_update_form_shows_required_approvers(incident, ian, rule, browser_for) 
     submit_update(incident, ian)
     assert "1 update pending approval" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
     Rule.objects.update(active=False)
-    assert "on the status page immediately" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
+    assert "Updates are published immediately" in compact_html(
+        browser_for(ian).get(f"/incidents/{incident.pk}/updates/")
+    )
 
 
 def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident, rule) -> None:

@@ -77,7 +77,7 @@ def test_each_severity_keeps_its_period_until_corrected_after_the_resolution(ope
     incident = lifecycle.change_severity(incident, by=ian, severity="P2")
     assert [period.impact for period in get_entry(open_status_page).periods] == ["degraded", "major_outage", "degraded"]
     (impact,) = build_status(incident, public=True).impacts
-    assert [segment["state"] for segment in impact.segments] == ["partly", "failing", "partly"]
+    assert [segment.state for segment in impact.segments] == ["degraded", "major_outage", "degraded"]
     lifecycle.resolve(incident, by=ian)
     lifecycle.change_severity(incident, by=ian, severity="P1")
     assert [period.impact for period in get_entry(open_status_page).periods] == ["partial_outage"]

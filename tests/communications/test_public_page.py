@@ -33,7 +33,7 @@ def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, envi
     path = reverse("communications:edit_status_page")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
-    assert "The status page is not public" in browser.get(path).content.decode()
+    assert "Not public" in browser.get(path).content.decode()
     assert browser.post(path, {"open": "on", f"name_{environment.pk}": "The portal"}).status_code == 302
     assert "The portal" in client.get(PAGE).content.decode()
     assert browser.post(path, {f"name_{environment.pk}": "The portal"}).status_code == 302
@@ -63,7 +63,7 @@ def test_page_shows_only_public_updates(client, open_status_page, incident, ian)
     assert incident.title not in initial_html
     post_update(incident, by=ian, audience="public", text="Links may not open.", next_update_minutes=15)
     html = client.get(PAGE).content.decode()
-    for text in ("Partial outage: The portal", "Links may not open.", incident.title, "Next update by"):
+    for text in ("Partial outage: The portal", "Links may not open.", incident.title, "<strong>By "):
         assert text in html
     for secret in ("canary", ian.name):
         assert secret not in html

@@ -73,8 +73,8 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     assert browser_for(mia).get(link).url == "/incidents/"
     html = browser_for(ian).get(f"/approvals/{approval_request.pk}/messages/").content.decode()
     assert mia.name in html
-    assert "accepted by the mail server" in html
-    assert "opened" in html.partition("accepted by")[2]
+    assert "Accepted by the mail server" in html
+    assert "opened" in html.partition("Accepted by")[2]
 
 
 def test_reminder_sends_another_email(
@@ -260,7 +260,7 @@ def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp
         delivery.deliver_due()
     assert browser.got[0]["title"] == smtp_server.mails[0]["Subject"] == "Test notification"
     html = _get_text(browser_for(mia).get("/profile/notifications/"))
-    assert "accepted by the mail server" in html
+    assert "Accepted by the mail server" in html
     assert "not yet displayed" in html
 
 

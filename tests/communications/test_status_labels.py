@@ -11,10 +11,11 @@ from apps.communications import status_labels
 from tests.conventions.sources import ROOT, list_module_paths
 
 TEMPLATES = [
-    *(f"templates/communications/{name}.html" for name in ("public", "_public_updates", "_status", "status", "link")),
+    *(f"templates/communications/{name}.html" for name in ("public", "_updates", "_status", "status", "link")),
     *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_details")),
     "templates/communications/_component_history.html",
-    "templates/parts/_impact_legend.html",
+    *(f"templates/communications/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
+    *(f"templates/communications/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),

@@ -265,7 +265,7 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     path = reverse("communications:subscribers")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
-    assert "2 active subscribers" in browser.get(path).content.decode()
+    assert "<dt>Active</dt><dd>2</dd>" in browser.get(path).content.decode()
     assert "=bo@" not in browser.get(path, {"find": "ADA"}).content.decode()
     csv_text = browser.get(path, {"format": "csv"}).content.decode()
     assert f"{ADA},all components,heard," in csv_text

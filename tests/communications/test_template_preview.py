@@ -87,21 +87,10 @@ def test_every_placeholder_has_a_sample_unless_the_playbook_must_set_it(environm
 
 
 @pytest.mark.parametrize("action", ["autosave", "preview"])
-def test_form_previews_each_row_as_text_without_saving(draft, amy, action):
-    form_data = {
-        "operation": action,
-        "update_cadence_minutes": "20",
-        "messages-0-name": "Broken",
-        "messages-0-text": "{release.nope}",
-        "messages-1-name": "Public",
-        "messages-1-audience": "public",
-        "messages-1-text": "<b>{inputs.impact}</b> {playbook.update_cadence_minutes}",
-    }
-    response = browser_for(amy).post("/playbooks/back/draft/sections/messages/", form_data)
-    renderer = TemplateRenderer(amy.organisation, response.context["message_definition"])
-    broken, public = (renderer.render(row.message) for row in response.context["message_rows"])
-    assert "{release.nope}" in broken.error
-    assert len(public.renderings) == response.content.decode().count("&lt;b&gt;(sample Impact)&lt;/b&gt; 20") == 3
+def test_form_previews_input_as_text_without_saving(draft, amy, action):
+    form_data = {"operation": action, "audience": "public", "text": "<b>{inputs.impact}</b>"}
+    response = browser_for(amy).post("/message-templates/?playbook=back", form_data)
+    assert response.content.decode().count("&lt;b&gt;(sample Impact)&lt;/b&gt;") == 3
     draft.refresh_from_db()
     assert draft.content == CONTENT
 
@@ -110,7 +99,7 @@ def test_form_previews_each_row_as_text_without_saving(draft, amy, action):
 def test_yaml_tab_and_message_step_have_previews(draft, amy, path, expected_text):
     html = browser_for(amy).get(f"/playbooks/back/draft/{path}").content.decode()
     assert expected_text in html
-    assert "data-insert disabled>{inputs.impact}" in html
+    assert 'data-insert="{inputs.impact}"' in html
 
 
 def test_api_previews_with_the_playbook_inputs(draft, amy):

@@ -28,7 +28,11 @@ IMPORT_QUESTIONS = [
     {"id": "section-5", "answer": "shared", "drafts": ["portal-release-rollback"]},
     {"id": "section-9", "answer": None, "drafts": ["another-playbook"]},
 ]
-TAB_PATHS = ["draft/", "draft/steps/1/", *(f"draft/sections/{section.slug}/" for section in SECTIONS)]
+TAB_PATHS = [
+    "draft/",
+    "draft/steps/1/",
+    *(f"draft/sections/{section.slug}/" for section in SECTIONS if section.slug != "messages"),
+]
 
 
 @pytest.fixture
@@ -37,25 +41,24 @@ def published(rae: Person) -> Revision:
     return lifecycle.publish(draft, by=rae, comment="First")
 
 
-def build_message_form(browser: Any, text: str, action: str) -> dict[str, str]:
-    form = browser.get(f"{URL}/draft/sections/messages/").context["form"]
-    row = {"messages-0-name": "started", "messages-0-text": text, "messages-0-audience": "internal"}
-    return {"digest": form["digest"].value(), "operation": action, **row}
+def build_details_form(browser: Any, text: str, action: str) -> dict[str, str]:
+    form = browser.get(f"{URL}/draft/sections/about/").context["form"]
+    return {"digest": form["digest"].value(), "operation": action, "name": text}
 
 
 def test_every_tab_can_publish(published: Revision, rae: Person) -> None:
     browser = browser_for(rae)
     assert [path for path in TAB_PATHS if b'value="publish"' not in browser.get(f"{URL}/{path}").content] == []
-    response = browser.post(f"{URL}/draft/sections/messages/", build_message_form(browser, "Started.", "publish"))
+    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "Started.", "publish"))
     assert response["Location"] == f"{URL}/revisions/2/#publish"
     assert "Started." in Revision.objects.get(number=2, state="draft").content
 
 
 @pytest.mark.parametrize("action", ["save", "autosave"])
-@pytest.mark.parametrize("text", ["{release.nope}", ""])
+@pytest.mark.parametrize("text", ["x" * 300, ""], ids=["too-long", "empty"])
 def test_side_panel_reports_rejected_input(published: Revision, rae: Person, action: str, text: str) -> None:
     browser = browser_for(rae)
-    response = browser.post(f"{URL}/draft/sections/messages/", build_message_form(browser, text, action))
+    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, text, action))
     assert response.context["input_errors"] or response.context["preview"].blocker_count
 
 
@@ -78,19 +81,17 @@ def test_new_playbook_is_published_in_two_requests_without_typing(rae: Person) -
 
 def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person) -> None:
     browser = browser_for(rae)
-    response = browser.post(
-        f"{URL}/draft/sections/messages/", build_message_form(browser, "Hi {release.nope}", "publish")
-    )
+    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "x" * 300, "publish"))
     assert (response.status_code, Revision.objects.count()) == (422, 1)
-    assert response.context["form"]["messages-0-text"].value() == "Hi {release.nope}"
+    assert response.context["form"]["name"].value() == "x" * 300
 
 
 def test_publication_form_lists_unsaved_tabs(published: Revision, rae: Person) -> None:
     lifecycle.restore(published, by=rae)
     browser = browser_for(rae)
-    browser.post(f"{URL}/draft/sections/messages/", build_message_form(browser, "Started.", "autosave"))
+    browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "Started.", "autosave"))
     unsaved_tabs = browser.get(f"{URL}/revisions/2/").context["unsaved_tabs"]
-    assert [tab["url"] for tab in unsaved_tabs] == [f"{URL}/draft/sections/messages/"]
+    assert [tab["url"] for tab in unsaved_tabs] == [f"{URL}/draft/sections/about/"]
 
 
 def test_concurrent_edit_keeps_description_and_publishes_nothing(published: Revision, rae: Person) -> None:
@@ -117,10 +118,6 @@ def test_source_document_states_what_the_import_left_open(
     for path in ("draft/", "revisions/1/"):
         html = browser_for(rae).get(f"{URL}/{path}").content.decode()
         assert [text for text in expected_texts if text not in html] == []
-
-
-def test_messages_tab_lists_placeholders(published: Revision, rae: Person) -> None:
-    assert b"{now.error_rate}" in browser_for(rae).get(f"{URL}/draft/sections/messages/").content
 
 
 @pytest.fixture

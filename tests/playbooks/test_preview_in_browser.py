@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from apps.playbooks import document_import, lifecycle
+from apps.playbooks import document_import
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Revision
 from tests.playbooks.documents.laundry import NOTES, RUNBOOK
@@ -33,18 +33,6 @@ def test_preview_updates_while_typing_and_publish_creates_revision(browser, base
     page.get_by_role("button", name="Publish revision 2").click()
     expect(page.get_by_text("Revision 2 of Portal release rollback is published")).to_be_visible()
     assert Playbook.objects.get().published.number == 2
-
-
-def test_inserted_placeholder_updates_message_preview(browser, base_url, mavericks, rae):
-    content = f"{MINIMAL_PLAYBOOK}messages:\n  - {{name: Started, text: 'Back to'}}\n"
-    lifecycle.create_draft(mavericks, by=rae, content=content)
-    page = sign_in(browser, base_url, rae, "phone")
-    page.goto(f"{PLAYBOOK_URL}/draft/sections/messages/")
-    page.get_by_text("Placeholders", exact=True).click()
-    page.get_by_role("button", name="{target.version}").click()
-    expect(page.locator("[data-channel=chat]")).to_contain_text("Back tov2.30.4")
-    page.keyboard.type(" {release.nope}")
-    expect(page.locator("#messages-0-preview [role=alert]")).to_contain_text("{release.nope}")
 
 
 def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):

@@ -118,12 +118,12 @@ def test_rows_can_be_added_and_removed(published_revision: Revision, rae: Any) -
         content=FULL_PLAYBOOK.replace(parse(FULL_PLAYBOOK).slug, published_revision.playbook.slug, 1),
     )
     client = browser_for(rae)
-    form = client.get(f"{SECTIONS_URL}/messages/").context["form"]
+    form = client.get(f"{SECTIONS_URL}/afterwards/").context["form"]
     row_count = len(form.layout[0].rows)
     # `more` and `less` are the add-row and remove-row buttons.
-    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, add_row="messages"))
+    response = client.post(f"{SECTIONS_URL}/afterwards/", build_post_data(form, add_row="verification"))
     assert len(response.context["form"].layout[0].rows) == row_count + 1
-    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, remove_row="messages-0"))
+    response = client.post(f"{SECTIONS_URL}/afterwards/", build_post_data(form, remove_row="verification-0"))
     assert len(response.context["form"].layout[0].rows) == row_count - 1
 
 

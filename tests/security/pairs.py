@@ -120,7 +120,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "get_playbook": "playbooks:playbook",
     "get_revision": "playbooks:revision",
     "create_draft": "playbooks:create",
-    "create_message_preview": "playbooks:section",
+    "create_message_preview": "POST playbooks:message_templates",
     "create_publication": "playbooks:publish",
     "create_retirement": "playbooks:retire",
     "reinstate_playbook": "playbooks:reinstate",

@@ -457,6 +457,10 @@ PLAYBOOKS = {
     "playbooks:move_step": requires(EDIT_PLAYBOOKS),
     "playbooks:duplicate_step": requires(EDIT_PLAYBOOKS),
     "playbooks:remove_step": requires(EDIT_PLAYBOOKS),
+    "playbooks:message_templates": INTERNAL_ONLY,
+    "POST playbooks:message_templates": requires(
+        EDIT_PLAYBOOKS, query={"playbook": "{playbook}"}, body={"operation": "preview"}
+    ),
     "playbooks:section": requires(EDIT_PLAYBOOKS),
     "playbooks:new_document": requires(EDIT_PLAYBOOKS),
     "playbooks:create_document": requires(EDIT_PLAYBOOKS),
@@ -565,6 +569,9 @@ INCIDENTS = {
     "communications:edit_status_page": requires(ADMINISTER),
     "communications:subscribers": requires(ADMINISTER),
     "communications:erase_subscriber": requires(ADMINISTER),
+    "communications:home_poll": SIGNED_IN,
+    "communications:home_stream": SIGNED_IN,
+    "communications:history": SIGNED_IN,
     "communications:status": REQUIRES_SEE,
     "communications:status_poll": REQUIRES_SEE,
     "communications:status_stream": REQUIRES_SEE,

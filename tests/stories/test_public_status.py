@@ -44,7 +44,7 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     initial_count = len(list_emails(demo))
     # Subscribe and confirm.
     page = cast.open_anonymous(STATUS_PATH)
-    page.get_by_role("link", name="Subscribe to updates").click()
+    page.get_by_role("link", name="Get updates").click()
     page.get_by_label("Email address").fill(SUBSCRIBER_EMAIL)
     page.get_by_role("button", name="Subscribe").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
@@ -59,6 +59,7 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     commander.get_by_role("button", name="Post update").click()
     update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update email")[0]
     assert "Some folders fail to load." in update_email["text"]
+    assert "Some folders fail to load." in update_email["html"]
     # Unsubscribe through the link in that email.
     page.goto(re.search(r"<(.+)>", update_email["headers"]["List-Unsubscribe"])[1])  # type: ignore[index]
     page.get_by_role("button", name="Unsubscribe").click()

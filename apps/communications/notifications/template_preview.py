@@ -114,8 +114,9 @@ class TemplateRenderer:
         else:
             delivery = Delivery.NOT_CONFIGURED
             note = "No environment has a chat connection."
-        title = f"Slack {format_channel_name(update.channel)}"
-        yield Rendering(Channel.CHAT, title, delivery, note, text=sanitise_body(update.text))
+        channel_name = format_channel_name(update.channel)
+        title = f"Slack {channel_name}"
+        yield Rendering(Channel.CHAT, title, delivery, note, text=sanitise_body(update.text), recipients=channel_name)
 
     def _render_email(self, update: Update) -> Iterator[Rendering]:
         """Yield a preview of the email that notification rules send, then of the one that subscribers receive."""
@@ -143,7 +144,13 @@ class TemplateRenderer:
             delivery = Delivery.NOT_CONFIGURED
             note = "The status page has no email connection for subscribers."
         return Rendering(
-            Channel.EMAIL, "Email to subscribers", delivery, note, sanitise_subject(subject), sanitise_body(text)
+            Channel.EMAIL,
+            "Email to subscribers",
+            delivery,
+            note,
+            sanitise_subject(subject),
+            sanitise_body(text),
+            "Subscribers",
         )
 
     def _render_status_pages(self, update: Update) -> Iterator[Rendering]:
@@ -176,7 +183,7 @@ class TemplateRenderer:
             note,
             subject=latest_entry.label,
             text=latest_entry.text,
-            entries=entries,
+            recipients="Everyone" if update.audience == Visibility.PUBLIC else "Stakeholders",
         )
 
     def _list_routes(self, update: Update, role: str) -> list[Route]:
@@ -198,10 +205,12 @@ class TemplateRenderer:
         # `Visibility` is ordered from the narrowest audience to the widest.
         audience = max((route.audience for route in routes), key=Visibility.values.index, default=update.audience)
         subject, text = build_route_message(update, audience)
+        recipients = "Matching notification rules"
         if not routes:
             note = f"No notification rule sends {update.audience} updates {destination}."
         elif all(route.timing == RouteTiming.BY_HAND for route in routes):
             note = "Sent only if someone selects the notification rule for this update."
+            recipients = "Manually selected rules"
         else:
             note = "Sent if a notification rule matches the incident."
         return Rendering(
@@ -211,6 +220,7 @@ class TemplateRenderer:
             note,
             subject=sanitise_subject(subject) if channel is Channel.EMAIL else "",
             text=sanitise_body(text),
+            recipients=recipients,
         )
 
     def _iter_notes(self, message: Message, update: Update) -> Iterator[str]:

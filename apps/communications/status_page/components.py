@@ -15,6 +15,7 @@ from itertools import chain
 from uuid import UUID
 
 from apps.communications.models import Component, Maintenance
+from apps.communications.updates.incident_status import WORST_FIRST
 from apps.communications.updates.unannounced_incidents import get_unannounced_incidents
 from apps.incidents import scope
 from apps.incidents.environment_status import OPERATIONAL, get_statuses_by_incident
@@ -23,7 +24,6 @@ from apps.incidents.models import Incident
 
 HISTORY_DAYS = 90
 HISTORY_PERIOD = timedelta(days=HISTORY_DAYS)
-WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
 
 
 @dataclass(frozen=True)

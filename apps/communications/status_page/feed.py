@@ -55,7 +55,7 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
             is_latest = index == 0
             yield FeedEntry(
                 key=entry.key,
-                anchor=f"update-{entry.key}",
+                anchor=entry.anchor,
                 title=f"{entry.label}: {public_incident.title}",
                 text=entry.text,
                 published_at=entry.created_at,

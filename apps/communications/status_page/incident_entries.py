@@ -29,6 +29,10 @@ class PublicEntry:
     created_at: datetime
     corrected_at: datetime | None = None
 
+    @property
+    def anchor(self) -> str:
+        return f"update-{self.key}"
+
 
 def list_entries(
     incident: Incident, updates: Sequence[Update], periods: Sequence[OpenPeriod], public_since: datetime | None = None
@@ -68,9 +72,13 @@ def list_entries(
 
 
 def _build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
-    """Return a generic "investigating" entry for an incident without updates. It promises updates only while open."""
-    phase = IncidentState.INVESTIGATING
-    text = status_labels.PHASES[phase] if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
+    """Return a generic entry for an incident without updates. While it is open, the entry follows its state."""
+    phase = IncidentState.INVESTIGATING if incident.resolved_at else IncidentState(incident.state)
+    if phase == IncidentState.ROLLING_BACK:  # only a posted update discloses a rollback
+        phase = IncidentState.IDENTIFIED
+    text = status_labels.MONITORING_FIX if phase == IncidentState.MONITORING else status_labels.PHASES[phase]
+    if not incident.resolved_at:
+        text = f"{text} {status_labels.UPDATES_TO_FOLLOW}"
     return PublicEntry(incident.pk, phase, phase.label, text, since)
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from django.db.models import Q
 from django.http import HttpRequest
 from django.template.loader import render_to_string
-from django.utils import timezone
 
 from apps.communications.updates.incident_status import build_status
 from apps.communications.updates.milestones import GROUP_MILESTONES, RUN_MILESTONES
@@ -32,7 +31,7 @@ def build_context(incident: Incident, *, oldest_first: bool = False, audience: s
     status = build_status(
         incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC, anonymous=anonymous
     )
-    return {"status": status, "anonymous": anonymous, "oldest_first": oldest_first, "now": timezone.now()}
+    return {"status": status, "anonymous": anonymous, "oldest_first": oldest_first}
 
 
 def is_affected_by(event: Event, key: str) -> bool:

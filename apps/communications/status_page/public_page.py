@@ -27,11 +27,11 @@ from apps.communications.maintenance.calendar import MaintenanceCalendar, get_ca
 from apps.communications.models import Component, StatusPage, Subscription, Update
 from apps.communications.status_page.components import (
     HISTORY_PERIOD,
-    WORST_FIRST,
     ComponentStatus,
     list_component_statuses,
 )
 from apps.communications.status_page.incident_entries import PublicEntry, list_entries
+from apps.communications.updates.incident_status import WORST_FIRST
 from apps.core.exceptions import NotFoundError
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
@@ -70,6 +70,11 @@ class PublicIncident:
     def since(self) -> datetime:
         """When the current impact began or, if it has ended, the first."""
         return impact_history.find_current_start(self.periods) or self.started_at
+
+    @property
+    def is_update_overdue(self) -> bool:
+        due_at = self.incident.next_update_at
+        return due_at is not None and due_at < timezone.now()
 
     @property
     def duration_seconds(self) -> float:

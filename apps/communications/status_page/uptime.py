@@ -20,9 +20,9 @@ from django.db.models import Exists, F, OuterRef, Q
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications import status_labels
 from apps.communications.models import DailyCheckSummary, PublicUpdateWaiver, Update
-from apps.communications.status_page.components import HISTORY_DAYS, WORST_FIRST, ComponentStatus
+from apps.communications.status_page.components import HISTORY_DAYS, ComponentStatus
 from apps.communications.status_page.public_page import PublicPage
-from apps.communications.updates.incident_status import OUTAGE_STATES
+from apps.communications.updates.incident_status import OUTAGE_STATES, WORST_FIRST
 from apps.communications.updates.unannounced_incidents import SERIOUS_SEVERITIES
 from apps.incidents import impact_history
 from apps.incidents.models import Incident
@@ -76,8 +76,12 @@ class ComponentHistory:
     day_counts: Counter[str]
 
     @property
+    def day_count(self) -> int:
+        return self.day_counts.total()
+
+    @property
     def days_with_data(self) -> int:
-        return HISTORY_DAYS - self.day_counts[NO_DATA]
+        return self.day_count - self.day_counts[NO_DATA]
 
     @property
     def summary(self) -> list[tuple[str, int]]:
@@ -86,11 +90,16 @@ class ComponentHistory:
         return [(label, self.day_counts[state]) for state, label in labels.items() if self.day_counts[state]]
 
 
-def list_histories(page: PublicPage) -> list[ComponentHistory]:
-    """Return the history of each of the page's components. Three queries."""
-    days = _list_days(page.now, get_organisation_time_zone(page.organisation))
+def list_histories(
+    page: PublicPage, *, day_count: int = HISTORY_DAYS, disclosed_ids: Collection[UUID] = ()
+) -> list[ComponentHistory]:
+    """Return the history of each of the page's components. Three queries.
+
+    `disclosed_ids` are incidents that the reader may see even if they are not public.
+    """
+    days = _list_days(page.now, get_organisation_time_zone(page.organisation))[-day_count:]
     environment_ids = [component.environment_id for component in page.components]
-    disruptions = _get_incident_disruptions(environment_ids, days[0].since, page.now)
+    disruptions = _get_incident_disruptions(environment_ids, days[0].since, page.now, disclosed_ids)
     for maintenance in (*page.maintenance.in_progress, *page.maintenance.past):
         until = min(maintenance.ends_at, maintenance.cancelled_at or page.now)
         if until <= maintenance.starts_at:  # cancelled before it started, or only just starting
@@ -115,7 +124,7 @@ def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
 
 
 def _get_incident_disruptions(
-    environment_ids: Collection[UUID], since: datetime, now: datetime
+    environment_ids: Collection[UUID], since: datetime, now: datetime, disclosed_ids: Collection[UUID]
 ) -> dict[UUID, list[Disruption]]:
     """Return the periods in which incidents disrupted each environment, by environment ID.
 
@@ -146,9 +155,10 @@ def _get_incident_disruptions(
     for incident in incidents:
         for period in impact_history.list_periods(incident, open_periods[incident.pk]):
             is_public = incident.is_public and not period.is_internal
+            is_visible = is_public or incident.pk in disclosed_ids
             needs_disclosure = period.severity in SERIOUS_SEVERITIES and not incident.is_waived
-            if is_public or needs_disclosure:
-                state = period.impact if is_public else UNPUBLISHED
+            if is_visible or needs_disclosure:
+                state = period.impact if is_visible else UNPUBLISHED
                 disruptions[period.environment_id].append(Disruption(state, period.since, period.until or now))
     return disruptions
 

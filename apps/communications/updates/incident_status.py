@@ -1,4 +1,4 @@
-"""View model of an incident's stakeholder status page: summary, phases, affected components and updates.
+"""View model of an incident's stakeholder status page: summary, affected components and updates.
 
 It uses only the incident's public fields, external updates, milestones and the external probe. Notes, summaries and
 reasons are never read, and no release is named.
@@ -23,9 +23,9 @@ from apps.communications.updates.milestones import (
     list_milestones,
 )
 from apps.deployments.models import Deployment
-from apps.incidents import affected, events, impact_history, scope
+from apps.incidents import affected, events, impact_history
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.environment_status import RECOVERING, EnvironmentStatus, list_statuses
+from apps.incidents.environment_status import OPERATIONAL, RECOVERING, EnvironmentStatus, list_statuses
 from apps.incidents.impact_history import ImpactPeriod
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import format_error_rate, rank_suspects
@@ -34,37 +34,43 @@ from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.timeline import entries
 from apps.timeline.models import Event, Visibility
 
-START_EVENT_BY_PHASE = {
-    IncidentState.INVESTIGATING: events.DECLARED.name,
-    IncidentState.IDENTIFIED: events.IDENTIFIED.name,
-    IncidentState.ROLLING_BACK: events.RECOVERY_STARTED.name,
-    IncidentState.MONITORING: events.MONITORING_STARTED.name,
-    IncidentState.RESOLVED: events.RESOLVED.name,
-}
+WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
+BAR_COUNT = 30
 OUTAGE_STATES = ("major_outage", "partial_outage")
 TIMELINE_PADDING = timedelta(minutes=2)
 
 
 @dataclass(frozen=True)
-class Phase:
-    """An incident phase. `state` is past, current or next; `started_at` is when it last began, if it has."""
+class ImpactSegment:
+    """A period in which an environment was not operational. `state` is a component state."""
 
-    name: str
-    label: str
     state: str
-    started_at: datetime | None
+    since: datetime
+    until: datetime
 
 
 @dataclass(frozen=True)
 class ServiceImpact:
-    """An affected environment's current state and history. Field names match the `impact_bar` tag."""
+    """An affected environment's current state, and its history from `start` to `end`."""
 
     name: str
     components: list[str]
     state: str
-    segments: list[dict[str, str | datetime]]
+    segments: list[ImpactSegment]
     start: datetime
     end: datetime
+
+    @property
+    def bar_states(self) -> list[str]:
+        """The worst state in each of BAR_COUNT equal intervals."""
+        interval = (self.end - self.start) / BAR_COUNT
+        bar_states = []
+        for index in range(BAR_COUNT):
+            since = self.start + index * interval
+            until = since + interval
+            states = [segment.state for segment in self.segments if segment.since <= until and segment.until >= since]
+            bar_states.append(min(states, key=WORST_FIRST.index, default=OPERATIONAL))
+        return bar_states
 
 
 @dataclass(frozen=True)
@@ -84,9 +90,9 @@ class IncidentStatus:
     """Everything shown on an incident's status page."""
 
     incident: Incident
-    phases: list[Phase]
     impact_text: str
     phase_text: str
+    has_setback: bool
     impacts: list[ServiceImpact]
     chart: ChartData
     updates: list[Update]
@@ -97,12 +103,38 @@ class IncidentStatus:
     since: datetime  # the start of the current impact
 
     @property
-    def service_names(self) -> str:
-        return ", ".join(service.name for service in scope.get_services(self.incident))
-
-    @property
     def latest_update(self) -> Update | None:
         return max(self.updates, key=lambda update: update.created_at, default=None)
+
+    @property
+    def phase_label(self) -> str:
+        return str(IncidentState(self.incident.state).label)
+
+    @property
+    def other_entries(self) -> list[TimelineEntry]:
+        """The timeline without the latest update, which the page shows first."""
+        latest_anchor = f"update-{self.latest_update.pk}" if self.latest_update else ""
+        return [entry for entry in self.timeline if entry.anchor != latest_anchor]
+
+    @property
+    def is_update_outdated(self) -> bool:
+        """True if the latest update alone would mislead, because the phase has changed or the recovery has stalled."""
+        if self.latest_update is None:
+            return False
+        return self.has_setback or self.latest_update.phase != self.incident.state
+
+    @property
+    def worst_state(self) -> str:
+        return min((impact.state for impact in self.impacts), key=WORST_FIRST.index)
+
+    @property
+    def worst_impacts(self) -> list[ServiceImpact]:
+        worst_state = self.worst_state
+        return [impact for impact in self.impacts if impact.state == worst_state]
+
+    @property
+    def component_names(self) -> list[str]:
+        return list(dict.fromkeys(name for impact in self.impacts for name in impact.components))
 
 
 def build_status(
@@ -125,11 +157,11 @@ def build_status(
     updates = _list_updates(incident, public=public, anonymous=anonymous)
     if survivor := incident.merged_into:
         milestones = list_merged_milestones(incident, survivor, include_runs=not public)
-        phase_starts = _get_phase_starts(survivor) | {events.DECLARED.name: incident.declared_at}
+        monitoring_started_at = _find_monitoring_start(survivor)
         incident = with_survivor_state(incident, survivor)
     else:
         milestones = list_milestones(incident, include_runs=not public, include_duplicates=not anonymous)
-        phase_starts = _get_phase_starts(incident)
+        monitoring_started_at = _find_monitoring_start(incident)
 
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
     readings = chart.readings
@@ -142,14 +174,15 @@ def build_status(
         periods = [period for period in periods if not period.is_internal]
     started_at = periods[0].since if periods else incident.started_at
 
+    setback = _describe_setback(incident, milestones)
     timeline = _build_timeline(updates, milestones)
     next_update_at = incident.next_update_at if incident.state != IncidentState.RESOLVED else None
     return IncidentStatus(
         incident=incident,
-        phases=_build_phases(incident, phase_starts),
         impact_text=format_error_rate(readings.error_percent) if show_error_rate else "",
-        phase_text=_get_phase_text(incident, milestones),
-        impacts=_list_impacts(incident, periods, phase_starts, now, is_primary_healthy=is_healthy),
+        phase_text=setback or PHASES[IncidentState(incident.state)],
+        has_setback=bool(setback),
+        impacts=_list_impacts(incident, periods, monitoring_started_at, now, is_primary_healthy=is_healthy),
         chart=chart,
         updates=updates,
         timeline=timeline if oldest_first else timeline[::-1],
@@ -208,15 +241,15 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
     return timeline
 
 
-def _get_phase_text(incident: Incident, milestones: list[Milestone]) -> str:
-    """Return the sentence under the title. A delayed or failed run takes precedence over the phase's description."""
+def _describe_setback(incident: Incident, milestones: list[Milestone]) -> str:
+    """Describe a delayed or failed run, or a resolution while requests still failed. Empty if there is neither."""
     latest = milestones[-1] if milestones else None
     if incident.state == IncidentState.RESOLVED:
         if _was_resolved_while_failing(milestones):
             return ENDED_WHILE_FAILING
     elif latest and latest.name in SETBACKS:
         return f"{latest.text} {STILL_OPEN}"
-    return PHASES[IncidentState(incident.state)]
+    return ""
 
 
 def _was_resolved_while_failing(milestones: list[Milestone]) -> bool:
@@ -231,40 +264,20 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
 
-def _get_phase_starts(incident: Incident) -> dict[str, datetime]:
-    """Map each phase's start event kind to the time of its latest occurrence."""
-    phase_events = entries.filter_external(
-        Event.objects.filter(incident=incident, kind__in=START_EVENT_BY_PHASE.values())
-    )
-    starts = {event.kind: event.occurred_at for event in phase_events.order_by("seq")}
-    if incident.resolved_at is None:
-        return starts
-    # The resolution time can be backdated, so drop the phases that were recorded after it.
-    valid_starts = {kind: started_at for kind, started_at in starts.items() if started_at <= incident.resolved_at}
-    valid_starts.setdefault(events.DECLARED.name, incident.started_at)
-    valid_starts[events.RESOLVED.name] = incident.resolved_at
-    return valid_starts
-
-
-def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list[Phase]:
-    """Return all five phases in order. Once the incident is resolved, every phase is past."""
-    order = list(START_EVENT_BY_PHASE)
-    current_index = order.index(IncidentState(incident.state))
-    phases = []
-    for index, phase in enumerate(order):
-        if index < current_index or incident.state == IncidentState.RESOLVED:
-            state = "past"
-        else:
-            state = "current" if index == current_index else "next"
-        started_at = phase_starts.get(START_EVENT_BY_PHASE[phase]) if index <= current_index else None
-        phases.append(Phase(phase.value, phase.label, state, started_at))
-    return phases
+def _find_monitoring_start(incident: Incident) -> datetime | None:
+    """Return when monitoring last started, unless a backdated resolution precedes it."""
+    starts = entries.filter_external(Event.objects.filter(incident=incident, kind=events.MONITORING_STARTED.name))
+    latest = starts.order_by("seq").last()
+    if latest is None:
+        return None
+    is_after_resolution = incident.resolved_at is not None and latest.occurred_at > incident.resolved_at
+    return None if is_after_resolution else latest.occurred_at
 
 
 def _list_impacts(
     incident: Incident,
     periods: list[ImpactPeriod],
-    phase_starts: dict[str, datetime],
+    monitoring_started_at: datetime | None,
     now: datetime,
     *,
     is_primary_healthy: bool,
@@ -285,14 +298,14 @@ def _list_impacts(
     impacts = []
     for status in statuses:
         service = status.environment.service
-        is_service_name_unambiguous = environment_counts[service.pk] == 1
+        is_service_name_unambiguous = environment_counts[service.pk] == 1 and status.environment.is_production
         name = service.name if is_service_name_unambiguous else str(status.environment)
         components = [
             affected.format_component(component.name, impact)
             for component_service, component, impact in affected_components
             if component_service == service
         ]
-        segments = _build_segments(incident, status, periods, phase_starts, now)
+        segments = _build_segments(incident, status, periods, monitoring_started_at, now)
         impacts.append(ServiceImpact(name, components, status.state, segments, start=bar_start, end=bar_end))
     return impacts
 
@@ -301,27 +314,26 @@ def _build_segments(
     incident: Incident,
     status: EnvironmentStatus,
     periods: list[ImpactPeriod],
-    phase_starts: dict[str, datetime],
+    monitoring_started_at: datetime | None,
     now: datetime,
-) -> list[dict[str, str | datetime]]:
-    """Return the coloured segments of one environment's impact bar: "failing" (outage) or "partly" (degraded).
+) -> list[ImpactSegment]:
+    """Return the segments of one environment's impact bar.
 
-    If the environment is mitigated, the bar shows it as degraded from the time that monitoring started.
+    If the environment is mitigated, the bar shows it as recovering from the time that monitoring started.
     """
     monitoring_since = None
     if incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED) and status.is_mitigated:
-        monitoring_since = phase_starts.get(events.MONITORING_STARTED.name)
+        monitoring_since = monitoring_started_at
 
-    segments: list[dict[str, str | datetime]] = []
+    segments: list[ImpactSegment] = []
     for period in periods:
         if period.environment_id != status.affected.environment_id:
             continue
-        state = "failing" if period.impact in OUTAGE_STATES else "partly"
         until = period.until or now
         if monitoring_since is None or monitoring_since > until:
-            segments.append({"state": state, "since": period.since, "until": until})
+            segments.append(ImpactSegment(period.impact, period.since, until))
             continue
         if period.since < monitoring_since:
-            segments.append({"state": state, "since": period.since, "until": monitoring_since})
-        segments.append({"state": "partly", "since": max(period.since, monitoring_since), "until": until})
+            segments.append(ImpactSegment(period.impact, period.since, monitoring_since))
+        segments.append(ImpactSegment(RECOVERING, max(period.since, monitoring_since), until))
     return segments

@@ -16,7 +16,6 @@ from apps.communications.views.updates import get_template_values, submit_update
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.lookup import get_internal_incident
 from apps.incidents.views.notes import submit_note
 
@@ -86,7 +85,6 @@ def _render_composer(
     context = {**context, "incident": incident}
     if _is_htmx(request):
         return render(request, "communications/_composer.html", context, status=status)
-    context["strip"] = build_header_context(incident)  # the incident header, which only the full page has
     return render(request, "communications/composer.html", context, status=status)
 
 

@@ -189,8 +189,12 @@ class StatusPageForm(forms.Form):
                 required=False,
                 max_length=120,
                 initial=names.get(environment.pk, default_name),
-                help_text="Public component name. Leave blank to hide this environment.",
+                widget=forms.TextInput(attrs={"placeholder": "Hidden"}),
             )
+
+    @property
+    def component_fields(self) -> list[forms.BoundField]:
+        return [self[f"name_{environment.pk}"] for environment in self.environments]
 
     def clean_logo(self) -> bytes | None:
         """Return the content of the uploaded image, or None if no file was chosen."""
@@ -221,7 +225,7 @@ class CorrectionForm(forms.Form):
         label="Message",
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 4}),
-        help_text="The update will be marked as edited. Emails that were already sent are not changed.",
+        help_text="The update will be marked as edited. Sent emails and the audit log keep the original text.",
     )
 
 

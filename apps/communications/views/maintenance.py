@@ -29,7 +29,7 @@ from apps.deployments.schedule_models import ReleaseWindow
 
 @require_http_methods(["GET", "POST"])
 def maintenance_list(request: Request) -> HttpResponse:
-    """List planned maintenance with a form to announce more. `?window=` prefills it from a release window."""
+    """List maintenance. `?new` opens the form to announce more, and `?window=` prefills it from a release window."""
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     window = _get_release_window(request)
     form = MaintenanceForm(request.POST or None, components=_list_components(request), window=window)
@@ -39,15 +39,16 @@ def maintenance_list(request: Request) -> HttpResponse:
             return _redirect_after_save(request, outcome, "Maintenance scheduled and published on the status page.")
         except ApplicationError as error:
             add_form_error(form, error)
+    is_page_public = StatusPage.objects.filter(organisation=request.organisation, open=True).exists()
+    if form.is_bound or window or "new" in request.GET:
+        form_context = {"form": form, "is_page_public": is_page_public}
+        return render(request, "communications/new_maintenance.html", form_context, status=422 if form.errors else 200)
     now = timezone.now()
     calendar = get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD)
     prefetch_related_objects([*calendar.in_progress, *calendar.upcoming], "components__component__environment")
-    context = {
-        "form": form,
-        "calendar": calendar,
-        "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
-    }
-    return render(request, "communications/maintenance.html", context, status=422 if form.errors else 200)
+    maintenances = [*calendar.in_progress, *calendar.upcoming, *calendar.past]
+    context = {"calendar": calendar, "maintenances": maintenances, "is_page_public": is_page_public}
+    return render(request, "communications/maintenance.html", context)
 
 
 @require_http_methods(["GET", "POST"])

@@ -37,7 +37,7 @@ ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__nam
 
 @require_http_methods(["GET", "POST"])
 def route_list(request: Request) -> HttpResponse:
-    """Show the notification rules (routes) with a form to add one, their destinations and the chat mention settings."""
+    """Show the notification rules (routes), channels and mention settings. `?new` opens the form to add a rule."""
     may(request.person, ADMINISTER).raise_if_denied()
     form = RouteForm(request.POST or None, person=request.person)
     if form.is_valid():
@@ -48,6 +48,8 @@ def route_list(request: Request) -> HttpResponse:
         else:
             messages.success(request, "Notification rule created. It takes effect with the next update.")
             return redirect("communications:routes")
+    if form.is_bound or "new" in request.GET:
+        return render(request, "communications/new_route.html", {"form": form}, status=422 if form.errors else 200)
 
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
     mention_policy = outbox.get_mention_policy(request.organisation.pk)
@@ -59,7 +61,6 @@ def route_list(request: Request) -> HttpResponse:
     )
     role_groups_by_chat = [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)]
     context = {
-        "form": form,
         "mention_form": mention_form,
         "channels": search_list(
             request,
@@ -78,7 +79,7 @@ def route_list(request: Request) -> HttpResponse:
             plural="notification rules",
         ),
     }
-    return render(request, "communications/routes.html", context, status=422 if form.errors else 200)
+    return render(request, "communications/routes.html", context)
 
 
 def _get_channel_search_text(channel: Channel) -> str:

@@ -42,7 +42,7 @@ def subscriber_list(request: Request) -> HttpResponse:
         "rows": matches.with_rows(rows),
         "email_connection": subscriptions.get_email_connection(request.organisation),
         "counts": all_subscriptions.aggregate(
-            heard=Count("pk", filter=is_active),  # the template's name for active subscribers
+            active=Count("pk", filter=is_active),
             waiting=Count("pk", filter=Q(confirmed_at=None)),
             paused=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at__isnull=False)),
         ),

@@ -281,7 +281,7 @@ class Definition:
     target_minutes: int | None = integer_field("Target duration (minutes)", page="cost", maximum=MAX_TARGET_MINUTES)
     rto_minutes: int | None = integer_field("RTO (minutes)", page="cost", maximum=MAX_TARGET_MINUTES)
     update_cadence_minutes: int | None = integer_field(
-        "Update interval (minutes)", page="messages", maximum=MAX_TARGET_MINUTES
+        "Update interval (minutes)", page="cost", maximum=MAX_TARGET_MINUTES
     )
     approvals: Approvals = DEFAULT_APPROVALS
     approvals_by_severity: Mapping[str, Approvals] = field(default_factory=dict)

@@ -12,6 +12,7 @@ from enum import StrEnum
 from django.conf import settings
 
 from apps.accounts.models import Organisation
+from apps.core.email_layout import EmailBlock, split_blocks
 from apps.playbooks.definition import placeholders
 from apps.playbooks.definition.playbook import Definition, Input
 
@@ -39,6 +40,7 @@ SAMPLE_VALUES: dict[str, object] = {
     "time.now": "14:05 UTC",
     "now.error_rate": "12%",
 }
+COMMON_PLACEHOLDERS = ("incident.title", "service.name", "environment.name", "release.version", "target.version")
 
 
 class Channel(StrEnum):
@@ -60,7 +62,7 @@ class Delivery(StrEnum):
 
 @dataclass(frozen=True)
 class Rendering:
-    """A message as one channel shows it. `entries` is the input of the status page's template."""
+    """A message as one channel shows it."""
 
     channel: Channel
     title: str
@@ -68,7 +70,11 @@ class Rendering:
     note: str
     subject: str = ""
     text: str = ""
-    entries: Sequence[object] = ()
+    recipients: str = ""
+
+    @property
+    def email_blocks(self) -> list[EmailBlock]:
+        return split_blocks(self.subject, self.text)
 
 
 @dataclass(frozen=True)
@@ -86,6 +92,12 @@ class Placeholder:
 
     text: str
     description: str
+
+    @property
+    def common_sample(self) -> object:
+        """The sample value if this is one of the most used placeholders, otherwise None."""
+        name = self.text.strip("{}")
+        return SAMPLE_VALUES[name] if name in COMMON_PLACEHOLDERS else None
 
 
 STEP_CHANNELS = {

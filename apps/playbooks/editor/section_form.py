@@ -13,11 +13,9 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
-from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
-from apps.playbooks.editor.message_preview import Placeholder
 from apps.playbooks.file_format.field_names import to_stored_path
 from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import Problem
@@ -40,8 +38,6 @@ class LayoutNode:
     control: forms.BoundField | None = None
     children: list[LayoutNode] = field(default_factory=list)
     rows: list[LayoutNode] = field(default_factory=list)
-    message: Message | None = None  # only for the row of a message template, like `placeholders`
-    placeholders: list[Placeholder] = field(default_factory=list)
 
     @property
     def is_filled(self) -> bool:

@@ -256,10 +256,8 @@ def _build_message_context(
     if definition is None:
         return context
     if isinstance(form, SectionForm):
-        context["message_rows"] = message_previews.add_row_messages(form, definition)
-        if context["message_rows"]:
-            context["message_definition"] = message_previews.apply_entered_cadence(form, definition)
-    elif isinstance(form, StepForm):
+        return context
+    if isinstance(form, StepForm):
         context["message_previews"] = message_previews.list_step_previews(form, person.organisation, definition)
     elif preview.definition:  # the YAML editor previews all messages, but only while its text is valid
         context["message_definition"] = definition

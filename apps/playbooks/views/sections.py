@@ -14,7 +14,7 @@ from apps.playbooks.editor.forms import ControlForm, Operation
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import AutosavedForm, Playbook
-from apps.playbooks.views import contexts
+from apps.playbooks.views import contexts, message_templates
 from apps.playbooks.views.playbooks import get_editable_playbook, redirect_to_dry_run, redirect_to_publication
 from apps.playbooks.yaml_text.problems import Problem
 
@@ -23,6 +23,8 @@ from apps.playbooks.yaml_text.problems import Problem
 def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     """Show a section's form with any autosaved input. A POST saves, autosaves, previews or discards the input."""
     playbook = get_editable_playbook(request, slug)
+    if part == "messages":
+        return redirect(message_templates.build_url(playbook))
     section = sections.SECTIONS_BY_SLUG.get(part)
     if section is None:
         raise NotFoundError("Editor section not found.")
@@ -96,7 +98,7 @@ def _render_preview(
         "autosave": autosave,
         "is_form_tab": True,
     }
-    return render(request, "playbooks/_section_preview.html", context)
+    return render(request, "playbooks/_preview_update.html", context)
 
 
 def _apply_form_input(playbook: Playbook, section: EditorSection, form: SectionForm) -> str:

@@ -1,0 +1,60 @@
+"""What the stakeholder home and the public status page lead with."""
+
+from __future__ import annotations
+
+from apps.accounts import grants
+from apps.accounts.models import Grant
+from apps.accounts.permission_codes import SEE
+from apps.communications.status_page import public_page
+from apps.communications.updates.lifecycle import post_update
+from apps.incidents import lifecycle
+from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.communications.support.public import amy, open_status_page
+from tests.incidents.factories import IncidentFactory, create_production_environment
+
+__all__ = ["amy", "open_status_page"]
+
+
+def test_home_without_data_does_not_claim_health(environment, stella, browser_for):
+    html = browser_for(stella).get("/").content.decode()
+    assert "No open incidents" in html
+    assert 'data-status="working"' not in html
+
+
+def test_most_severe_incident_leads_even_if_unpublished(open_status_page, environment, stella, browser_for):
+    severe = IncidentFactory(environment=environment, severity="P0", externally_visible=False)
+    minor = IncidentFactory(environment=environment, severity="P3")
+    home = browser_for(stella).get("/").context["home"]
+    assert (home.status.incident, home.other_incidents) == (severe, [minor])
+    assert home.services[0].component.state == home.services[0].ranges[-1].state == "major_outage"
+
+
+def test_restricted_viewer_sees_only_their_services(open_status_page, incident, browser_for):
+    organisation = incident.organisation
+    own = IncidentFactory(environment=create_production_environment(organisation, slug="api"), title="The API is slow")
+    role = RoleFactory(organisation=organisation, slug="api-readers")
+    role.group = grants.create_group(role)
+    role.save()
+    Grant.objects.create(organisation=organisation, role=role, service=own.service, permission_codes=[SEE])
+    grants.sync_permissions([role])
+    browser = browser_for(PersonFactory(organisation=organisation, roles=[role.slug]))
+    for path in ("/", "/stakeholders/now/", "/stakeholders/history/"):
+        html = browser.get(path).content.decode()
+        assert own.title in html
+        assert incident.title not in html
+        assert "data-component-state" not in html
+
+
+def test_outdated_update_is_shown_with_the_current_phase(incident, ian, stella, browser_for):
+    post_update(incident, by=ian, audience="stakeholder", text="We are looking into it.")
+    lifecycle.start_recovery(incident)
+    assert b"We are rolling back" in browser_for(stella).get("/").content
+
+
+def test_public_placeholder_update_follows_the_status(open_status_page, environment):
+    incident = IncidentFactory(environment=environment, externally_visible=True)
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
+    page = public_page.build_page(open_status_page)
+    assert page.state == "recovering"
+    assert [entry.phase for entry in page.ongoing[0].entries] == ["monitoring"]
