@@ -54,6 +54,7 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     page.get_by_role("button", name="Confirm subscription").click()
     expect(page.get_by_text("Subscription saved.")).to_be_visible()
     # A public update is emailed to the subscriber.
+    commander.get_by_role("link", name="Post update").first.click()
     commander.locator("#update").get_by_text("Public update", exact=True).click()
     commander.get_by_label("Message").fill("Some folders fail to load.")
     commander.get_by_role("button", name="Post update").click()

@@ -27,6 +27,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     title = "The parts list does not open"
     path = declare(commander, title)
     stakeholder = cast.open("stakeholder", "/", team=TEAM_SETUP.team, phone=True)
+    expect(stakeholder.locator("[data-live]")).to_have_attribute("data-live", "live")
     stakeholder.get_by_role("link", name=re.compile(title)).first.click()
     expect(stakeholder.get_by_role("heading", level=1)).to_have_text(title)
     marker_check = mark_document(stakeholder)
@@ -61,7 +62,8 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     )
     stakeholder.close()
 
-    complete_checklist_together(cast, commander, plan_path)
+    commander.goto(f"{demo.url}{path}follow-ups/")
+    complete_checklist_together(cast, commander, f"{path}?tab=follow-ups")
     commander.goto(f"{demo.url}{path}timeline/")
     for expected_text in (f"Omar Haddad completed: {LOGIN}", f"Marcus Reyes marked as not applicable: {PDF}"):
         expect(commander.locator("main")).to_contain_text(expected_text)
@@ -75,9 +77,9 @@ def publish_new_revision(cast: DemoUsers) -> None:
         editor = partner.get_by_label("Playbook YAML")
         editor.fill(editor.input_value().replace("Check that the application loads", "The first page loads"))
         partner.get_by_label("Change description").fill("Rename a step.")
-        expect(partner.locator(".difference").first).to_contain_text("The first page loads")
+        expect(partner.locator("#preview")).to_contain_text("The first page loads")
         partner.get_by_role("button", name=re.compile("^Publish revision")).click()
-        expect(partner.locator(".page-head")).to_contain_text(re.compile(r"Revision \d+ published"))
+        expect(partner.locator("main")).to_contain_text(re.compile(r"Revision \d+ of .+ is published"))
 
 
 def assert_no_internal_leak(stakeholder: Page, fetched_urls: list[str], internal_urls: list[str]) -> None:
@@ -91,21 +93,21 @@ def assert_no_internal_leak(stakeholder: Page, fetched_urls: list[str], internal
                 assert "canary" not in client.get(url).text, url
 
 
-def complete_checklist_together(cast: DemoUsers, commander: Page, plan_path: str) -> None:
+def complete_checklist_together(cast: DemoUsers, commander: Page, tab_path: str) -> None:
     """An item checked off by one user, with or without JavaScript, updates live for the others.
 
     In the demo data, the commander is Marcus Reyes and the on-call engineer is Omar Haddad.
     """
-    on_call = cast.open(TEAM_SETUP.approvers[0], plan_path, team=TEAM_SETUP.team, phone=True)
+    on_call = cast.open(TEAM_SETUP.approvers[0], tab_path, team=TEAM_SETUP.team, phone=True)
     marker_check = mark_document(on_call)
-    mark_item(commander, "Done", DASHBOARD)
-    mark_item(on_call, "Done", LOGIN)
-    mark_item(commander, "N/A", PDF)
-    expect(find_checklist_item(on_call, DASHBOARD)).to_contain_text("done by Marcus Reyes")
-    expect(find_checklist_item(on_call, LOGIN)).to_contain_text("done by Omar Haddad")
+    commander.get_by_role("checkbox", name=DASHBOARD).click()
+    on_call.get_by_role("checkbox", name=LOGIN).click()
+    select_item_action(commander, PDF, "Mark as not applicable")
+    expect(find_checklist_item(on_call, DASHBOARD)).to_contain_text("Done by Marcus Reyes")
+    expect(find_checklist_item(on_call, LOGIN)).to_contain_text("Done by Omar Haddad")
     expect(find_checklist_item(on_call, PDF)).to_contain_text("not applicable by Marcus Reyes")
     assert on_call.evaluate(marker_check)
-    find_checklist_item(on_call, REPORT).get_by_role("link", name=re.compile("Add note or evidence")).click()
+    select_item_action(on_call, REPORT, "Add note or evidence")
     on_call.get_by_role("radio", name="Done").check()
     on_call.get_by_label(re.compile("Evidence")).fill("report 4711")
     on_call.get_by_role("button", name="Save result").click()
@@ -116,9 +118,11 @@ def find_checklist_item(page: Page, text: str) -> Locator:
     return page.locator("[data-item-state]").filter(has_text=text)
 
 
-def mark_item(page: Page, button_label: str, text: str) -> None:
-    """Press Done or N/A on a checklist item."""
-    find_checklist_item(page, text).get_by_role("button", name=f"{button_label}: {text}").click()
+def select_item_action(page: Page, text: str, action: str) -> None:
+    """Select an action from the menu of a checklist item."""
+    item = find_checklist_item(page, text)
+    item.locator("summary").click()
+    item.get_by_text(action).click()
 
 
 def reload_until_state(page: Page, state: str) -> None:
