@@ -41,18 +41,21 @@ def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> Er
     back across `live_since`, when the current release went live.
     """
     samples = iter(rounds)
-    total = next(samples, None)
-    if total is None:
+    latest = next(samples, None)
+    if latest is None:
         return None
 
-    window_end = total.measured_at
+    window_end = latest.measured_at
+    request_count = latest.request_count
+    failure_count = latest.failure_count
+    span = latest.span
     for sample in samples:
         age = window_end - sample.measured_at
-        max_age = MIN_WINDOW if total.request_count >= MIN_SAMPLE_SIZE else MAX_WINDOW
+        max_age = MIN_WINDOW if request_count >= MIN_SAMPLE_SIZE else MAX_WINDOW
         is_from_earlier_release = live_since is not None and sample.measured_at < live_since <= window_end
         if age >= max_age or is_from_earlier_release:
             break
-        request_count = total.request_count + sample.request_count
-        failure_count = total.failure_count + sample.failure_count
-        total = ErrorSample(request_count, failure_count, window_end, span=age)
-    return total if total.request_count else None
+        request_count += sample.request_count
+        failure_count += sample.failure_count
+        span = age
+    return ErrorSample(request_count, failure_count, window_end, span) if request_count else None

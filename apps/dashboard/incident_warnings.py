@@ -39,11 +39,12 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     """Return the warnings that `person` may see."""
     incident = situation.incident
     related_rows = situation.related_rows
-    warnings = IncidentWarnings(
-        live_problem="" if incident.resolved_at else incident.environment.live_problem,
-        still_running=list_still_running(incident, person),
-        merge_suggestions=list_merge_suggestions(incident, person),
-    )
+    has_several_environments = bool(incident.additional_environments)
+    warnings = IncidentWarnings(live_problem="" if incident.resolved_at else incident.environment.live_problem)
+    if related_rows.has_still_running_releases or has_several_environments:
+        warnings.still_running = list_still_running(incident, person)
+    if related_rows.has_overlapping_incidents or has_several_environments:
+        warnings.merge_suggestions = list_merge_suggestions(incident, person)
     if related_rows.has_open_pages:
         warnings.paging_statuses = list_unacknowledged(incident)
     if related_rows.has_pending_acknowledgements:

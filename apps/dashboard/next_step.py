@@ -59,7 +59,7 @@ def _build_proposal_step(incident: Incident, rollback_target: Target, health: He
     if incident.state == IncidentState.MONITORING:
         text = f"The service is still failing after the last change. {text}"
     return NextStep(
-        f"Roll back {_format_environment(incident.environment)} to {version}",
+        f"Roll back {_format_environment(incident.environment)} to {version}?",
         text,
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
         action="Roll back",

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from django.db.models import Exists, JSONField, OuterRef
+from django.db.models import Exists, JSONField, OuterRef, Q
 from django.db.models.functions import JSONObject
 
 from apps.approvals.models import PendingAcknowledgement
 from apps.communications.models import Page
 from apps.core.precompiled import Precompiled
-from apps.deployments.models import Dependency
+from apps.deployments.models import Dependency, Environment
+from apps.deployments.releases.still_running import annotate_rollback_origin
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident, Note
 from apps.rollbacks.models import Rollback
@@ -25,6 +26,8 @@ class RelatedRows:
     has_open_pages: bool
     has_pending_acknowledgements: bool
     has_internal_dependencies: bool
+    has_overlapping_incidents: bool  # in the primary environment
+    has_still_running_releases: bool  # of the primary service
 
 
 def find_related_rows(incident: Incident) -> RelatedRows:
@@ -37,10 +40,16 @@ def _build_flags() -> JSONObject:
     open_pages = Page.objects.filter(incident=OuterRef("pk"), acknowledged_at=None, resolved_at=None)
     pending_acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, acknowledged_at=None)
     internal_dependencies = Dependency.objects.filter(service=OuterRef("service"), internal_service__isnull=False)
+    other_incidents = Incident.objects.active().filter(organisation=OuterRef("organisation")).exclude(pk=OuterRef("pk"))
+    environment = OuterRef("environment")
+    is_overlapping = Q(environment=environment) | Q(affected_environments__environment=environment)
+    service_environments = annotate_rollback_origin(Environment.objects.filter(service=OuterRef("service")))
     return JSONObject(
         has_runs=Exists(Rollback.objects.filter(incident_filter)),
         has_notes=Exists(Note.objects.filter(incident_filter)),
         has_open_pages=Exists(open_pages),
         has_pending_acknowledgements=Exists(pending_acknowledgements),
         has_internal_dependencies=Exists(internal_dependencies),
+        has_overlapping_incidents=Exists(other_incidents.filter(is_overlapping)),
+        has_still_running_releases=Exists(service_environments.filter(Q(rollback_origin__isnull=False))),
     )

@@ -85,7 +85,8 @@ class Situation:
 
     @cached_property
     def chart(self) -> ChartData:
-        return build_chart(self.incident, self.suspect.deployment if self.suspect else None)
+        suspect = self.suspect.deployment if self.suspect else None
+        return build_chart(self.incident, suspect, has_runs=self.related_rows.has_runs)
 
     @cached_property
     def runs(self) -> list[Rollback]:

@@ -89,7 +89,7 @@ def declare_and_resolve(page: Page) -> None:
     page.get_by_label("Environment", exact=True).select_option(label="portal production")
     page.get_by_role("button", name="Declare incident").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Payments are failing")
-    page.locator(".toolbar").get_by_text("Resolve", exact=True).click()
+    page.get_by_role("link", name="Resolve", exact=True).click()
     page.get_by_label("Resolution note").fill("The payment provider is back.")
     page.get_by_role("button", name="Resolve incident").click()
     expect(page.locator("[data-incident-state]").first).to_have_attribute("data-incident-state", "resolved")

@@ -10,7 +10,7 @@ from apps.checklists.models import ItemCompletion
 
 
 def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, incident, checklist, item):
-    text = browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    text = browser_for(ian).get(incident.get_absolute_url(), {"tab": "follow-ups"}).text
     assert "Data integrity" in text
     assert "0 of 3" in text
     assert f'value="{item.pk}:done"' in text
@@ -21,8 +21,10 @@ def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, i
 @pytest.mark.django_db(transaction=True)
 def test_completed_item_is_shown_to_other_users(browser_for, ian, tess, incident, item):
     response = browser_for(ian).post(reverse("checklists:complete_item"), {"completion": f"{item.pk}:done"})
-    assert response.url == f"{incident.get_absolute_url()}#item-{item.pk}"
-    fragment = browser_for(tess).get(reverse("incidents:poll", args=[incident.pk])).content.decode()
+    assert response.url == f"{incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}"
+    fragment = (
+        browser_for(tess).get(reverse("incidents:tab", args=[incident.pk]), {"tab": "follow-ups"}).content.decode()
+    )
     assert "1 of 3" in fragment
     assert "Ian Commander" in fragment
     assert "csrf" not in fragment
@@ -78,7 +80,9 @@ def test_api_returns_404_for_other_organisation(api_client_for, mallory, inciden
 
 def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for, ian, incident, item):
     lifecycle.close_from_tracker(item, result="done", closed_at=None, source="Linear", status="Done", url="")
-    assert "closed in the issue tracker" in browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    assert (
+        "Closed in the issue tracker" in browser_for(ian).get(incident.get_absolute_url(), {"tab": "follow-ups"}).text
+    )
     assert (
         "closed automatically when the linked issue was closed"
         in browser_for(ian).get(reverse("checklists:item", args=[item.pk])).content.decode()

@@ -18,9 +18,10 @@ from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.incidents import lifecycle
+from apps.incidents.lifecycle import take_command
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
-from tests.accounts.factories import TokenFactory
+from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.communications.support.external_messages import cleo, rule
 from tests.db_triggers import triggers_disabled
 from tests.errors import raises_code
@@ -245,3 +246,15 @@ def test_pending_update_is_immutable_and_must_match_its_request(incident, ian, r
         pending_update.save(force_insert=True)
     assert get_sqlstate(exc_info) == NOT_APPROVED_SQLSTATE
     assert approval_request.expires_at - approval_request.requested_at > timedelta(minutes=5)
+
+
+def test_on_call_commander_posts_updates_subject_to_approval(incident, rule) -> None:
+    engineer = PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"])
+    with pytest.raises(ForbiddenError):
+        submit_update(incident, engineer, "stakeholder")
+    take_command(incident, by=engineer)
+    submit_update(incident, engineer, "stakeholder")
+    assert not Update.objects.exists()
+    assert isinstance(post_update(incident, by=engineer, audience="internal", text="Checking the logs"), Update)
+    with pytest.raises(ForbiddenError):
+        submit_update(incident, engineer, "public")

@@ -48,7 +48,7 @@ def test_incident_links_to_its_thread_by_default(slack, environment, ian, browse
     run_workers()
     (root,) = slack.list_messages()
     assert incident_channels.get_chat_link(incident).url.endswith(root["ts"])
-    assert root["ts"] in browser_for(ian).get(incident.get_absolute_url(), {"tab": "details"}).content.decode()
+    assert root["ts"] in browser_for(ian).get(incident.get_absolute_url(), {"details": "all"}).content.decode()
     assert list_incident_channels(slack) == []
 
 

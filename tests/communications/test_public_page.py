@@ -87,12 +87,12 @@ def test_unannounced_incident_prevents_healthy_status_until_suppressed(
 ):
     create_probe_round(incident.environment)
     assert UNCONFIRMED_TEXT in client.get(PAGE).content.decode()
-    internal_html = browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    internal_html = browser_for(ian).get(incident.get_absolute_url(), {"tab": "updates"}).text
     assert "<h2>Public update</h2>" in internal_html
     suppress_url = reverse("communications:mark_not_public", args=[incident.pk])
     assert browser_for(ian).post(suppress_url, {"reason": "Only our own reports are late"}).status_code == 302
     assert "All systems operational" in client.get(PAGE).content.decode()
-    assert "<h2>Public update</h2>" not in browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    assert "<h2>Public update</h2>" not in browser_for(ian).get(incident.get_absolute_url(), {"tab": "updates"}).text
 
 
 def test_published_incident_cannot_be_suppressed(open_status_page, incident, ian):

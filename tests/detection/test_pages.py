@@ -61,7 +61,7 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
     poll_watch_now(watch)
     incident, browser = Incident.objects.get(detected=True), sign_in(calm_scenario.rae)
     incident_url = incident.get_absolute_url()
-    page = browser.get(incident_url).content.decode()
+    page = browser.get(incident_url, {"tab": "alerts"}).content.decode()
     assert "Alert review" in page
     assert "Add user report" in page
     assert (
@@ -71,7 +71,7 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
     assert browser.post(f"{incident_url}verdict/", {"is_real": "perhaps"}).status_code == 422
     assert browser.post(f"{incident_url}verdict/", {"is_real": "no"}).status_code == 302
     assert IncidentDetection.objects.get().confirmed is False
-    assert "Marked as a false positive" in browser.get(incident_url).content.decode()
+    assert "Marked as a false positive" in browser.get(incident_url, {"tab": "alerts"}).content.decode()
 
 
 def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any) -> None:

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.checks.readings import get_chart_metrics
 from apps.dashboard.overview import select_listed_environments
-from apps.dashboard.situation import build_situation
+from apps.dashboard.situation import Situation
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle
 from apps.incidents.health import Health, Measurement, get_health
@@ -24,7 +24,7 @@ ABOVE_THRESHOLD = "The error rate is above the threshold"
 
 
 def get_next_step_text(incident: Incident, person: Any) -> str:
-    step = build_situation(Incident.objects.with_related().get(pk=incident.pk), person).next
+    step = Situation(Incident.objects.with_related().get(pk=incident.pk), person).next
     return f"{step.title}. {step.text} {step.action}"
 
 
@@ -62,7 +62,8 @@ def test_resolving_with_exceeded_limit_requires_confirmation(browser_for: Any, i
     record_probe_round(environment, 5)
     browser, url = browser_for(ian), reverse("incidents:resolve", args=[incident.pk])
     confirmation_page = browser.post(url, {"note": "restarted"})
-    assert f"{LIMIT_EXCEEDED_MESSAGE}. Resolve anyway?" in confirmation_page.content.decode()
+    assert confirmation_page.status_code == 409
+    assert LIMIT_EXCEEDED_MESSAGE in confirmation_page.text
     incident.refresh_from_db()
     assert incident.resolved_at is None
     browser.post(url, {"note": "restarted", "anyway": "yes"})
@@ -91,8 +92,8 @@ def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) 
     incident = create_recovered_incident(environment)
     assert "No health data is available" in get_next_step_text(incident, ian)
     record_probe_round(environment, 5)
-    assert f"{ABOVE_THRESHOLD}. v2.30.4 is known good." in get_next_step_text(incident, ian)
-    assert "Propose rollback to v2.30.4" in get_next_step_text(incident, ian)
+    assert f"still failing after the last change. {ABOVE_THRESHOLD}." in get_next_step_text(incident, ian)
+    assert "Roll back portal production to v2.30.4" in get_next_step_text(incident, ian)
     record_probe_round(environment, 0)
     assert "within the threshold. Resolve the incident once" in get_next_step_text(incident, ian)
 
@@ -116,7 +117,7 @@ def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian
     for failures, countdown_shown in ((None, True), (0, False), (5, True)):
         if failures is not None:
             record_probe_round(environment, failures)
-        assert ("RTO expires in" in browser.get(url).content.decode()) is countdown_shown
+        assert ("</count-down> left" in browser.get(url).content.decode()) is countdown_shown
 
 
 def test_unhealthy_environments_are_listed_first_when_truncated():

@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.checks.models import ProbeRound
 from apps.communications.updates import message_templates
 from apps.communications.updates.message_templates import MessageTemplate
-from apps.dashboard.situation import build_situation
+from apps.dashboard.situation import Situation
 from apps.deployments.production.discovery import get_or_create_release
 from apps.deployments.production.live_sync import apply_url_report
 from apps.incidents.models import Attachment, Incident, Note
@@ -112,7 +112,7 @@ def test_first_observed_release_is_dated_by_its_deployment(environment, incident
     deployed_at = incident.started_at - timedelta(minutes=23)
     get_or_create_release(environment, "v2", None, deployed_at)
     observe_version(environment, "v2", incident.started_at - timedelta(minutes=3))
-    situation = build_situation(Incident.objects.with_related().get(pk=incident.pk))
+    situation = Situation(Incident.objects.with_related().get(pk=incident.pk))
     assert (situation.suspect.go_live.at, situation.suspect.go_live.label) == (deployed_at, "deployed")
     assert "23m after" in situation.suspect.reason
     assert situation.chart.marks[0]["at"] == deployed_at
@@ -121,6 +121,6 @@ def test_first_observed_release_is_dated_by_its_deployment(environment, incident
 @pytest.mark.parametrize("minutes_after_start", [-3, 2, 60])
 def test_release_with_unknown_go_live_time_is_not_blamed_by_timing(environment, incident, minutes_after_start):
     observe_version(environment, "v2", incident.started_at + timedelta(minutes=minutes_after_start))
-    situation = build_situation(Incident.objects.with_related().get(pk=incident.pk))
+    situation = Situation(Incident.objects.with_related().get(pk=incident.pk))
     assert not situation.suspect.go_live.is_known
     assert "deployed" not in [mark["kind"] for mark in situation.chart.marks]

@@ -70,7 +70,7 @@ def test_update_card_shows_a_duplicate_only_to_its_readers(incident, ian, browse
     update = post_update(duplicate, by=ian, audience="internal", text="canary")
     merging.merge(duplicate, incident, by=ian)
     for person in (ian, create_responder_for(incident.service)):
-        page = browser_for(person).get(incident.get_absolute_url()).content.decode()
+        page = browser_for(person).get(incident.get_absolute_url(), {"tab": "updates"}).content.decode()
         card = page.partition('id="status-updates"')[2].partition("</section>")[0]
         assert ("canary" in card) == (person == ian)
         assert str(update.pk) not in card  # it cannot be edited

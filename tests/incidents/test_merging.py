@@ -96,7 +96,7 @@ def test_timeline_includes_duplicate_only_for_its_readers(duplicate, survivor, i
     items = api_client_for(ian).get(f"/incidents/{survivor.pk}/timeline").json()["items"]
     assert [item["merged_from"] for item in items if "canary" in item["text"]] == ["INC-2"]
     browser = browser_for(ian)
-    entries = browser.get(survivor.get_absolute_url()).context["entries"]
+    entries = browser.get(survivor.get_absolute_url()).context["feed"].rows
     assert [entry.merged_from for entry in entries if entry.source_note == note] == ["INC-2"]
     assert (
         browser.get(reverse("incidents:attachment", args=[duplicate.pk, note.attachments.get().pk])).content == b"error"
@@ -255,7 +255,7 @@ def test_records_of_a_duplicate_are_shown_only_to_its_readers(duplicate, survivo
             response = api.get(f"/incidents/{survivor.pk}/{resource}")
             assert (b"canary" in response.content) == (person == ian), resource
         page = browser_for(person).get(survivor.get_absolute_url())
-        assert bool(page.context["checklists"]) == (person == ian)
+        assert bool(page.context["tabs"].checklists) == (person == ian)
 
 
 def test_incident_with_a_postmortem_cannot_become_a_duplicate(duplicate, survivor, ian):

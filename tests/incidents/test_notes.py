@@ -14,6 +14,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
+from apps.dashboard.feed import build_feed, get_events
+from apps.dashboard.situation import Situation
 from apps.incidents import notes as incident_notes
 from apps.incidents.file_types import detect_file_type
 from apps.incidents.models import Note
@@ -45,8 +47,8 @@ def test_backdated_note_is_ordered_by_occurrence_time(incident, ian):
     incident_notes.add_note(incident, by=ian, text="before all that", occurred_at=earlier)
     incident_notes.add_note(incident, by=ian, text="last")
     assert get_note_texts(incident) == ["last", "first", "before all that"]
-    entries, _ = timeline.get_latest_entries(incident.pk, INTERNAL, oldest_first=True)
-    assert entries[0].note == "before all that"
+    situation = Situation(incident)
+    assert build_feed(situation, get_events(situation)).rows[-1].note == "before all that"
 
 
 def test_backdated_note_appears_on_exactly_one_page(incident, ian):

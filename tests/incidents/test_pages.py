@@ -33,8 +33,8 @@ def test_countdown_is_hidden_after_recovery_deadline(browser_for, ian, environme
     started_at = timezone.now() - timezone.timedelta(minutes=environment.service.rto_minutes + 5)
     incident = IncidentFactory(environment=environment, started_at=started_at)
     html = browser_for(ian).get(incident.get_absolute_url()).content.decode()
-    assert "RTO exceeded at" in html
-    assert "RTO expires in" not in html
+    assert "Exceeded by" in html
+    assert "</count-down> left" not in html
 
 
 def test_home_page_shows_how_soon_after_release_incident_started(browser_for, ian, active_incident):
@@ -171,9 +171,9 @@ def test_streamed_fragments_match_page_fragments(browser_for, ian, active_incide
     ):
         full_page = browser.get(path).content.decode()
         partials = browser.get(partials_url).content.decode()
-        assert partials.count("<hx-partial") == (4 if path == "/" else 11)
+        assert partials.count("<hx-partial") == (4 if path == "/" else 4)
         assert "csrf" not in partials
-        for fragment in ('id="now-production"',) if path == "/" else ('id="rollbacks"', 'id="timeline"'):
+        for fragment in ('id="now-production"',) if path == "/" else ('id="incident-heading"', 'id="timeline"'):
             assert fragment in full_page
             assert fragment in partials
 
@@ -210,7 +210,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
     browser = browser_for(ian)
     for path, max_queries in (
         ("/", 40),
-        (active_incident.get_absolute_url(), 53),
+        (active_incident.get_absolute_url(), 28),
         ("/incidents/", 11),
         (active_incident.status_url, 18),
     ):
@@ -221,6 +221,6 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for number in range(40):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
-    for path, max_queries in (("/", 40), (active_incident.get_absolute_url(), 53), (active_incident.status_url, 18)):
+    for path, max_queries in (("/", 40), (active_incident.get_absolute_url(), 28), (active_incident.status_url, 18)):
         with django_assert_max_num_queries(max_queries):
             browser.get(path)

@@ -20,6 +20,9 @@ def test_card_loads_and_fits_the_screen(settings, environment, ian):
         page.wait_for_url(f"{base_url}/")
         page.goto(current.get_absolute_url())
         card = page.locator("#similar-incidents")
+        expect(card).to_be_visible()
+        for summary in card.locator("summary").all():
+            summary.click()
         for width in (1440, 390):
             page.set_viewport_size({"width": width, "height": 900})
             expect(card.get_by_text("Drained the queue")).to_be_visible()

@@ -7,7 +7,7 @@ from django.urls import reverse
 
 from apps.approvals.ballot import Ballot
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.dashboard.situation import build_situation
+from apps.dashboard.situation import Situation
 from apps.incidents import scope, scope_changes
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
@@ -46,7 +46,9 @@ def test_moving_keeps_the_runs_environment_and_approvers(scenario: Scenario, sta
     with pytest.raises(ForbiddenError):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=member)
     path, browser = f"/incidents/{incident.pk}", browser_for(member)
-    responses = [browser.get(f"{path}/{page}") for page in ("", "now/", "timeline/", "follow-ups/")]
+    pages = ("", "now/", "next/", "tab/?tab=follow-ups", "timeline/", "follow-ups/")
+    responses = [browser.get(f"{path}/{page}") for page in pages]
+    assert not list(browser.get(f"{path}/timeline/", {"rollback": rollback.pk}).context["entries"])
     for response in (*responses, browser.get("/"), api_client_for(member).get(f"{path}/timeline")):
         leaks = [
             text for text in (rollback.reference, str(rollback.pk), "v2.30.4") if text in response.content.decode()
@@ -78,4 +80,4 @@ def test_proposal_for_another_environment_widens_the_incident(scenario: Scenario
     incident = Incident.objects.with_related().get(pk=incident.pk)
     assert incident.state == "monitoring"
     assert [status.state for status in list_statuses(incident)] == ["partial_outage", "recovering"]
-    assert str(staging.pk) in build_situation(incident, scenario.rae).next.url
+    assert str(staging.pk) in Situation(incident, scenario.rae).next.url

@@ -28,14 +28,13 @@ MAX_MARKERS = 12
 
 @dataclass(frozen=True)
 class MarkerStyle:
-    """How an event kind is marked in the chart. `short_label` is for phones.
+    """How an event kind is marked in the chart.
 
     External readers see the marker only if it has an `external_label`. For other readers, `time_query` replaces the
     event's time, and hides the marker while it is null.
     """
 
     label: str
-    short_label: str = ""
     dotted: bool = False
     external_label: str = ""
     time_query: Subquery | None = None
@@ -70,19 +69,25 @@ MARKER_STYLES = {
     incident_events.DECLARED.name: MarkerStyle("Declared", external_label="Detected"),
     events.APPROVED.name: MarkerStyle("Approved", external_label="Rollback approved"),
     events.RUN_STARTED.name: MarkerStyle(
-        "Rollback sent", short_label="Sent", dotted=True, external_label="Rolling back", time_query=FIRST_CALL_TIME
+        "Rollback sent", dotted=True, external_label="Rolling back", time_query=FIRST_CALL_TIME
     ),
     events.SUCCEEDED.name: MarkerStyle("Completed", external_label="Completed"),
 }
 
 
 def build_chart(
-    incident: Incident, suspect: Deployment | None = None, now: datetime | None = None, *, external: bool = False
+    incident: Incident,
+    suspect: Deployment | None = None,
+    now: datetime | None = None,
+    *,
+    external: bool = False,
+    has_runs: bool = True,
 ) -> ChartData:
     """Return the data for an incident's error rate chart, with markers for the release and events. Four queries.
 
     `suspect` is the release suspected of causing the incident. For `external` readers, it is not named and markers use
-    their external labels. `now` can move the end of the chart into the past.
+    their external labels. `now` can move the end of the chart into the past. `has_runs=False` saves the query
+    for markers.
     """
     current_time = timezone.now()
     as_of = min(now, current_time) if now else current_time
@@ -104,7 +109,10 @@ def build_chart(
         # The series is downsampled, but its last point must show the exact latest measurement.
         points[-1] = (metrics.at, metrics.error_percent)
 
-    markers = _build_markers(incident, external)
+    if has_runs:
+        markers = _build_markers(incident, external)
+    else:
+        markers = [_build_marker(incident_events.DECLARED.name, incident.declared_at, external)]
     is_release_in_range = released_at is not None and released_at >= chart_start
     if suspect and go_live and is_release_in_range:
         # "rest" is the text that follows the version in the marker's label.
@@ -145,13 +153,9 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
         .filter(marked_at__isnull=False)
         .order_by("-marked_at")[:MAX_MARKERS]
     )
+    return [_build_marker(event.kind, event.marked_at, external) for event in reversed(list(latest_events))]
 
-    markers: list[dict[str, object]] = []
-    for event in reversed(list(latest_events)):
-        style = styles[event.kind]
-        if external:
-            labels = {"label": style.external_label}
-        else:
-            labels = {"label": style.label, "short": style.short_label or style.label}
-        markers.append({"at": event.marked_at, "dotted": style.dotted, "kind": event.kind, **labels})
-    return markers
+
+def _build_marker(kind: str, at: datetime, external: bool) -> dict[str, object]:
+    style = MARKER_STYLES[kind]
+    return {"at": at, "dotted": style.dotted, "kind": kind, "label": style.external_label if external else style.label}

@@ -69,7 +69,7 @@ def test_without_schedule_incident_warns_and_administrators_are_paged(team, brow
     page = team.page()
     assert list_page_events(page) == ["page.undelivered", "page.routed"]
     assert list_paged_addresses() == [team.admin.email]
-    (status,) = browser_for(team.primary).get(page.incident.get_absolute_url()).context["paging_statuses"]
+    (status,) = browser_for(team.primary).get(page.incident.get_absolute_url()).context["warnings"].paging_statuses
     assert status.is_exhausted
     assert not status.has_reached_on_call
 

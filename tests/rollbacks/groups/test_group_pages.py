@@ -164,7 +164,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     context = get_page(browser, reverse("approvals:list")).context
     assert [len(context[name]) for name in ("awaiting_vote", "other_requests", "recent_votes")] == [0, 1, 1]
     assert (
-        sum(entry.actor == "Ava" for entry in get_page(browser, fleet.incident.get_absolute_url()).context["entries"])
+        sum(entry.actor == "Ava" for entry in get_page(browser, fleet.incident.get_absolute_url()).context["feed"].rows)
         == 1
     )
 
@@ -212,7 +212,7 @@ def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet):
 
     for query in ("", "?state=running", "?service=api"):
         assert [run.group for run in get_page(browser, f"/rollbacks/{query}").context["rollbacks"]] == [group]
-    assert len(get_page(browser, fleet.incident.get_absolute_url()).context["rollbacks"]) == 1
+    assert len(get_page(browser, fleet.incident.get_absolute_url()).context["situation"].rollbacks) == 1
     get_page(browser, "/rollbacks/log/")
     (row,) = json.loads(browser.get("/rollbacks/log/?format=json").content)
     assert (row["method"].split()[0], row["approved_by"]) == ("CR-1", "Ava, Cleo")

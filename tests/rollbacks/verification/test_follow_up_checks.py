@@ -116,7 +116,7 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> N
     ]
     assert stages[1]["next_at"]
     page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).content.decode()
-    assert "<b>The first half hour</b>" in page
+    assert "<dt>The first half hour</dt>" in page
     assert "next check" in page
 
 

@@ -1,0 +1,117 @@
+"""The incident page in a browser: its first screen, live updates and extreme data."""
+
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from django.db import connections
+from playwright.sync_api import expect
+
+from apps.approvals.ballot import Ballot
+from apps.checklists.lifecycle import create_checklist
+from apps.deployments.models import Service
+from apps.incidents import notes
+from apps.incidents.scope import add_environments
+from apps.rollbacks.lifecycle import vote_on_run
+from apps.timeline.audit_log import SYSTEM
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.incidents.factories import (
+    IncidentFactory,
+    create_live_deployment,
+    create_production_environment,
+    record_probe_round,
+)
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.stories.cast import list_accessibility_issues
+
+__all__ = ["scenario"]
+
+pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
+
+LIVE_TIMEOUT_MS = 15_000
+
+
+@contextmanager
+def open_incident(settings, person, incident):
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        page.set_viewport_size(DESKTOP_SCREEN)
+        sign_in_with_password(page, person.email, f"/accounts/login/?next={incident.get_absolute_url()}")
+        expect(page.locator("#communication")).to_contain_text("Stakeholders", timeout=LIVE_TIMEOUT_MS)
+        yield page
+
+
+def call_in_thread(function, *args):
+    """Use the ORM while Playwright's event loop occupies this thread."""
+    with ThreadPoolExecutor(max_workers=1) as executor:
+        future = executor.submit(function, *args)
+        executor.submit(connections.close_all)
+        return future.result()
+
+
+def assert_accessible(page):
+    for color_scheme in ("dark", "light"):
+        page.emulate_media(color_scheme=color_scheme)
+        assert list_accessibility_issues(page) == []
+
+
+def test_approval_fits_the_first_screen(settings, scenario):
+    record_probe_round(scenario.environment, failures=7)
+    notes.add_note(scenario.incident, by=scenario.rae, text="Errors began after the release.")
+    scenario.propose()
+    with open_incident(settings, scenario.ava, scenario.incident) as page:
+        heading = page.locator("#incident-heading")
+        approve = page.locator("#decision .button-primary:visible")
+        error_rate = page.locator("[data-error-rate]")
+        third_event = page.locator("#timeline li").nth(2)
+        assert_first_screen(page, heading, approve, error_rate, page.locator("#note"), third_event, max_words=230)
+        assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        assert_first_screen(page, heading, approve, page.get_by_text("35% errors"), max_words=110)
+
+
+def test_rollback_is_approved_and_followed_in_place(settings, scenario):
+    def propose_with_one_approval():
+        run = scenario.propose(ONLY_HOSTING)
+        vote_on_run(run, Ballot("approve", run.plan_hash), by=scenario.cleo)
+        return run
+
+    with open_incident(settings, scenario.ava, scenario.incident) as page:
+        draft = page.get_by_role("textbox", name="Message")
+        draft.fill("Checking the logs")
+        run = call_in_thread(propose_with_one_approval)
+        page.get_by_role("button", name=re.compile("^Approve")).click()
+        page.wait_for_load_state()
+        fold = page.locator(f"#fold-rollback-{run.pk}")
+        fold.locator("summary").click()
+        expect(fold.locator("li").first).to_be_visible()
+        call_in_thread(scenario.run, run)
+        expect(fold.get_by_text("Step 1 completed")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
+        expect(page.get_by_label("Next step")).to_contain_text("Rolled back to v2.30.4", timeout=LIVE_TIMEOUT_MS)
+        expect(draft).to_have_value("Checking the logs")
+        page.get_by_role("link", name="Resolve incident").click()
+        page.get_by_role("dialog").get_by_role("button", name="Resolve incident").click()
+        expect(page.locator("[data-incident-state=resolved]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
+
+
+def test_long_names_and_many_incidents_leave_the_page_usable(settings, environment, ian):
+    long_name = "W" * 200
+    create_live_deployment(environment, "1" * 80, 600, good=True)
+    create_live_deployment(environment, "2" * 80, 14)
+    for _ in range(20):
+        incident = IncidentFactory(environment=environment, title=long_name, summary=long_name, detected=True)
+    add_environments(incident, [create_production_environment(ian.organisation, "api")], by=ian)
+    Service.objects.filter(pk=environment.service_id).update(name=long_name[:80])
+    notes.add_note(incident, by=ian, text=long_name)
+    create_checklist(incident, None, long_name, [{"text": long_name}], by=SYSTEM)
+    with open_incident(settings, ian, incident) as page:
+        expect(page.locator(".banner:visible")).to_have_count(1)
+        assert_usable_on_every_screen(page, page.locator("#decision .button-primary"))
+        page.locator("[data-tab=follow-ups]").click()
+        checkbox = page.get_by_role("checkbox", name=long_name)
+        checkbox.click()
+        expect(checkbox).to_be_checked(timeout=LIVE_TIMEOUT_MS)
+        expect(page.locator("#follow-up-count")).to_be_empty()
+        assert_usable_on_every_screen(page, checkbox)
+        assert_accessible(page)
