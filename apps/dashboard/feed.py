@@ -13,6 +13,7 @@ from django.db.models.functions import Cast
 from django.template.defaultfilters import pluralize
 
 from apps.dashboard.situation import Situation
+from apps.detection.events import ALARM_RAISED, ALERT_FIRED
 from apps.incidents.page import timeline
 from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
 from apps.incidents.page.timeline import DELIVERY_KIND, Entry
@@ -73,7 +74,7 @@ def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
     """Return the end of the timeline. Folded events are not loaded, so they cannot displace other rows."""
     latest_events = _load_listed_events(events, situation.runs)
     has_earlier = len(latest_events) > MAX_ENTRIES
-    listed_events = latest_events[:MAX_ENTRIES]
+    listed_events = _drop_repeated_detections(latest_events[:MAX_ENTRIES])
     if situation.related_rows.has_notes:
         entries = timeline.build_entries(
             situation.incident.pk,
@@ -109,6 +110,12 @@ def _load_listed_events(events: EventQuerySet, runs: Sequence[Rollback]) -> list
     if group_members:
         return fold_member_events(events[:MAX_EVENTS_READ], group_members)
     return list(events[: MAX_ENTRIES + 1])
+
+
+def _drop_repeated_detections(events: Sequence[Event]) -> list[Event]:
+    """Omit a detection if the alert that caused it is listed. Both are recorded in one transaction."""
+    alert_transactions = {event.transaction for event in events if event.kind == ALERT_FIRED.name}
+    return [event for event in events if event.kind != ALARM_RAISED.name or event.transaction not in alert_transactions]
 
 
 def _fold_rollbacks(rollbacks: Sequence[RollbackGroup | Rollback]) -> list[Fold]:

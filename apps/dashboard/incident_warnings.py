@@ -13,6 +13,7 @@ from apps.incidents.commitments import get_acknowledgements
 from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import Incident
 from apps.incidents.page.related import DependencyStatus, list_failing_dependencies
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.views.still_running import list_still_running
 
 
@@ -21,6 +22,7 @@ class IncidentWarnings:
     """What a responder must know besides the next decision. False if there is nothing."""
 
     paging_statuses: list[PagingStatus] = field(default_factory=list)
+    other_runs: list[Rollback] = field(default_factory=list)  # unfinished, but not in the first panel
     live_problem: str = ""
     unacknowledged_names: list[str] = field(default_factory=list)
     still_running: list[StillRunningWarning] = field(default_factory=list)
@@ -40,7 +42,10 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     incident = situation.incident
     related_rows = situation.related_rows
     has_several_environments = bool(incident.additional_environments)
-    warnings = IncidentWarnings(live_problem="" if incident.resolved_at else incident.environment.live_problem)
+    warnings = IncidentWarnings(
+        other_runs=situation.unfinished_runs[1:],
+        live_problem="" if incident.resolved_at else incident.environment.live_problem,
+    )
     if related_rows.has_still_running_releases or has_several_environments:
         warnings.still_running = list_still_running(incident, person)
     if related_rows.has_overlapping_incidents or has_several_environments:

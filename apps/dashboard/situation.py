@@ -23,6 +23,7 @@ from apps.incidents.health import Health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline, rank_suspects
+from apps.incidents.states import IncidentState
 from apps.rollbacks import incident_progress
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
@@ -112,17 +113,27 @@ class Situation:
         return None
 
     @cached_property
+    def unfinished_runs(self) -> list[Rollback]:
+        """One run of each unfinished rollback: stopped rollbacks first, then approved ones, then the newest."""
+        run_by_rollback = {run.group_or_self: run for run in self.runs if run.group_or_self.finished_at is None}
+        approved_first = sorted(run_by_rollback.values(), key=lambda run: run.group_or_self.approved_at is None)
+        return sorted(approved_first, key=lambda run: run.group_or_self.state != RollbackState.NEEDS_OPERATOR)
+
+    @cached_property
     def current_run(self) -> Rollback | None:
-        """A run of the rollback that is pending or in progress, or that ended without mitigating the incident."""
+        """A run of the most urgent unfinished rollback, or of the latest one if it ended early or is being monitored."""
+        if self.unfinished_runs:
+            return self.unfinished_runs[0]
         run = incident_progress.get_latest_run(self.incident, related="group") if self.runs else None
         if run is None:
             return None
         rollback = run.group_or_self
-        if rollback.finished_at is None:
-            return run
         has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
         if has_ended_early and rollback.approved_at and not self.incident.resolved_at:
             return run
+        has_succeeded = rollback.state == RollbackState.SUCCEEDED and run.group is None
+        if has_succeeded and self.next.state == IncidentState.MONITORING:
+            return run  # its panel shows the data loss, and offers to resolve the incident
         return None
 
     @cached_property

@@ -5,8 +5,9 @@
   const hasTypedText = (form) => !["", form.dataset.defaultText].includes(form.elements.text.value.trim());
 
   function saveDraft(form) {
-    const { text, audience } = form.elements;
-    if (hasTypedText(form)) sessionStorage.setItem(storageKey, JSON.stringify({ text: text.value, audience: audience.value }));
+    const { text, audience, subject } = form.elements;
+    const draft = { text: text.value, audience: audience.value, subject: subject.value };
+    if (hasTypedText(form)) sessionStorage.setItem(storageKey, JSON.stringify(draft));
     else sessionStorage.removeItem(storageKey);
   }
 
@@ -55,6 +56,8 @@
     if (draft && !hasTypedText(form)) {
       form.elements.text.value = draft.text;
       form.elements.audience.value = draft.audience;
+      form.elements.subject.value = draft.subject ?? "";
+      form.querySelector("[data-subject]").hidden = !draft.subject;
     }
     applyAudience(form);
     if (isComposerUrl(new URL(location))) open(form, new URL(location));

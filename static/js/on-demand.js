@@ -12,8 +12,8 @@
 
   document.addEventListener("toggle", ({ target }) => refreshOpenContent(target), true);
   document.addEventListener("portal:revealed", ({ target }) => refreshOpenContent(target));
-  document.addEventListener("htmx:after:swap", ({ detail }) => {
-    if (timer || !detail.ctx?.sourceElement?.matches("[data-stream]")) return;
+  document.body.addEventListener("portal:changed", () => {
+    if (timer) return;
     timer = setTimeout(() => {
       timer = null;
       refreshOpenContent(document);

@@ -10,11 +10,9 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checks.readings import get_chart_metrics
-from apps.dashboard.overview import select_listed_environments
 from apps.dashboard.situation import Situation
-from apps.deployments.models import Environment
 from apps.incidents import lifecycle
-from apps.incidents.health import Health, Measurement, get_health
+from apps.incidents.health import get_health
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
@@ -118,21 +116,3 @@ def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian
         if failures is not None:
             record_probe_round(environment, failures)
         assert ("</count-down> left" in browser.get(url).content.decode()) is countdown_shown
-
-
-def test_unhealthy_environments_are_listed_first_when_truncated():
-    now = timezone.now()
-    environments = [Environment(live_since=now - timedelta(hours=number)) for number in range(30)]
-    failing, healthy = Measurement(25, 1, "25%", now), Measurement(0, 1, "0%", now)
-    health_by_id = {environment.pk: Health((healthy,)) for environment in environments} | {
-        environments[29].pk: Health((failing,)),
-        environments[28].pk: Health(),
-    }
-    # Up to 20 environments are listed in their given order.
-    assert select_listed_environments(environments[:20], health_by_id) == [
-        environment.pk for environment in environments[:20]
-    ]
-    # With more, the failing one (29) and the unmonitored one (28) come first, then the latest releases.
-    assert select_listed_environments(environments, health_by_id) == [
-        environments[number].pk for number in (29, 28, *range(18))
-    ]

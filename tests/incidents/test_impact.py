@@ -76,5 +76,5 @@ def test_incident_page_shows_incidents_in_dependencies(environment, ian, browser
     change_service(environment.service, by=SYSTEM, dependencies=[DependencySpec("Sign-in", service=upstream.service)])
     upstream_incident = IncidentFactory(environment=upstream, title="Nobody can sign in")
     html = browser_for(ian).get(IncidentFactory(environment=environment).get_absolute_url()).content.decode()
-    assert "depends on accounts, which also has an active incident" in html
+    assert "depends on accounts, which also has an open incident" in html
     assert upstream_incident.title in html

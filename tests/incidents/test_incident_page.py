@@ -105,7 +105,7 @@ def test_pages_show_one_error_rate_with_its_sample(browser_for, ian, environment
             r'<details class="as-table">.*?</details>', "", browser.get(path).content.decode(), flags=re.DOTALL
         )
         assert set(re.findall(r"\d+\.\d+%", re.sub(r"<[^>]*>", " ", html))) == {"34.7%"}
-        assert "25 of 72 requests in 1 min" in html
+    assert "25 of 72 requests in 1 min" in html
 
 
 def test_first_observed_release_is_dated_by_its_deployment(environment, incident):
@@ -124,3 +124,8 @@ def test_release_with_unknown_go_live_time_is_not_blamed_by_timing(environment, 
     situation = Situation(Incident.objects.with_related().get(pk=incident.pk))
     assert not situation.suspect.go_live.is_known
     assert "deployed" not in [mark["kind"] for mark in situation.chart.marks]
+
+
+def test_page_shows_how_soon_after_the_release_the_incident_started(browser_for, ian, environment, incident):
+    create_live_deployment(environment, "v2", 8.5)
+    assert "The issue started 5m" in browser_for(ian).get(incident.get_absolute_url()).text

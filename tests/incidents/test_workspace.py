@@ -21,9 +21,9 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.accounts.conftest import sign_in
 from tests.incidents.factories import IncidentFactory, create_live_deployment
-from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario, stuck_rollback
 
-__all__ = ["scenario"]
+__all__ = ["scenario", "stuck_rollback"]
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -84,6 +84,13 @@ def test_finished_run_is_one_row_and_names_its_target(scenario):
     html = browser.get(scenario.incident.get_absolute_url()).text
     assert "Rolled back to v2.30.4" in html
     assert "Lasted" in html
+
+
+def test_new_proposal_does_not_hide_a_stopped_run(scenario, stuck_rollback):
+    proposal = scenario.propose()
+    context = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).context
+    assert context["situation"].current_run == stuck_rollback
+    assert context["warnings"].other_runs == [proposal]
 
 
 def test_query_count_does_not_grow_with_activity(ian, incident):

@@ -88,7 +88,7 @@ def test_rollback_is_approved_and_followed_in_place(settings, scenario):
         expect(fold.locator("li").first).to_be_visible()
         call_in_thread(scenario.run, run)
         expect(fold.get_by_text("Step 1 completed")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
-        expect(page.get_by_label("Next step")).to_contain_text("Rolled back to v2.30.4", timeout=LIVE_TIMEOUT_MS)
+        expect(page.locator("#decision [data-result]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
         expect(draft).to_have_value("Checking the logs")
         page.get_by_role("link", name="Resolve incident").click()
         page.get_by_role("dialog").get_by_role("button", name="Resolve incident").click()

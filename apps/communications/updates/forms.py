@@ -98,6 +98,8 @@ class ComposerForm(UpdateForm):
             audience = Visibility.STAKEHOLDER if may_only_post_updates else NOTE
         text = "" if audience == NOTE else self.default_update_text
         self.initial = {"audience": audience, "text": text}
+        if incident.resolved_at:
+            self.initial["next_update_minutes"] = ""  # none can be scheduled
 
     @cached_property
     def default_update_text(self) -> str:
