@@ -25,7 +25,6 @@ class EditorSection:
 
     slug: str
     title: str
-    lead: str
     explicit_fields: tuple[str, ...]
 
     @property
@@ -48,24 +47,24 @@ class EditorSection:
 
 SECTIONS = (
     EditorSection(
-        "about", "Details", "Owner, reviewers and contacts.",
+        "about", "Details",
         ("name", "summary", "kind", PLAIN_FIELDS_MARKER, "contacts", "links", "tags", "language", "fits"),
     ),
     EditorSection(
-        "use", "When to use", "Guidance, triggers and inputs for requesters.",
+        "use", "When to use",
         ("when_to_use", "when_not_to_use", "triggers", "decisions", "safeguards", "inputs"),
     ),
-    EditorSection("agreement", "Approvals", "Required approvers, escalation and notifications.", ("approvals",)),
+    EditorSection("agreement", "Approvals", ("approvals",)),
     EditorSection(
-        "cost", "Impact and targets", "Downtime, data loss and recovery time targets.",
+        "cost", "Impact and targets",
         ("recovery", "losses", "targets", PLAIN_FIELDS_MARKER),
     ),
     EditorSection(
-        "afterwards", "After the run", "Follow-up checks, checklists and the fallback playbook.",
+        "afterwards", "After the run",
         ("verification", "checklists", PLAIN_FIELDS_MARKER, "if_it_fails"),
     ),
     EditorSection(
-        "messages", "Messages", "Message templates and the update interval.", ("messages", PLAIN_FIELDS_MARKER),
+        "messages", "Messages", ("messages", PLAIN_FIELDS_MARKER),
     ),
 )  # fmt: skip
 SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
