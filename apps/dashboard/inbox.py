@@ -29,7 +29,8 @@ from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
 from apps.rollbacks.states import RollbackState
 
-MAX_UNFOLDED_ITEMS = 4
+MAX_UNFOLDED_ITEMS = 3
+MAX_DEADLINES = 8
 
 
 class PendingItem(Protocol):
@@ -56,7 +57,7 @@ class Task:
 
 @dataclass(frozen=True)
 class Inbox:
-    """A viewer's tasks. Those beyond the first few are folded, unless they are approvals or urgent."""
+    """A viewer's tasks. Those beyond the first few are folded, except approvals, stopped runs and pages."""
 
     tasks: list[Task]
     folded_tasks: list[Task]
@@ -69,7 +70,10 @@ class Inbox:
 def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
     """Return the person's tasks. Without internal access, they have only their pending items."""
     urgent_tasks = _list_approvals([item.approval_request for item in pending_items if item.approval_request])
-    tasks = [Task("open", item.title, "", item.url, "Review") for item in pending_items if not item.approval_request]
+    personal_tasks = [
+        Task("open", item.title, "", item.url, "Review") for item in pending_items if not item.approval_request
+    ]
+    tasks: list[Task] = []
     if can_see_internal(person):
         urgent_tasks += _iter_stopped_rollbacks(overview, person)
         urgent_tasks += _iter_pages(overview, person)
@@ -81,8 +85,10 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
 
     current_tasks = [task for task in tasks if task.state != "upcoming"]
     upcoming_tasks = [task for task in tasks if task.state == "upcoming"]
-    ordered_tasks = urgent_tasks + current_tasks + upcoming_tasks
+    ordered_tasks = urgent_tasks + current_tasks + personal_tasks + upcoming_tasks
     unfolded_count = max(len(urgent_tasks), MAX_UNFOLDED_ITEMS)
+    if len(ordered_tasks) == unfolded_count + 1:  # the disclosure would take as much room as the task
+        return Inbox(ordered_tasks, [])
     return Inbox(ordered_tasks[:unfolded_count], ordered_tasks[unfolded_count:])
 
 
@@ -113,7 +119,7 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
 
 
 def _get_review_label(request: ApprovalRequest) -> str:
-    if request.kind == "rollback":
+    if request.kind == "rollback.start":
         return "Review rollback"
     return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
 
@@ -202,7 +208,7 @@ def _iter_readiness_problems(overview: Overview, person: Person) -> Iterator[Tas
 
 
 def _iter_deadlines(overview: Overview) -> Iterator[Task]:
-    for item in list_due_items(overview.organisation_id, overview.visibility):
+    for item in list_due_items(overview.organisation_id, overview.visibility)[:MAX_DEADLINES]:
         yield Task(_get_deadline_state(item.due_at), item.title, item.text, item.url, "View", item.due_at)
 
 

@@ -110,6 +110,7 @@ class Overview:
         """The most urgent environments."""
         # Sorting is stable, so the least significant criterion is applied first.
         environments = sorted(self.environments.values(), key=lambda environment: str(environment).casefold())
+        environments.sort(key=lambda environment: self.health[environment.pk].state != "unmeasured")
         environments.sort(key=lambda environment: not environment.is_production)
         environments.sort(key=self._get_rank)
         listed_ids = [environment.pk for environment in environments[:MAX_LISTED_ENVIRONMENTS]]

@@ -9,7 +9,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db.models import JSONField, OuterRef, QuerySet, Subquery, UUIDField
-from django.db.models.functions import Coalesce, JSONObject
+from django.db.models.functions import JSONObject
 
 from apps.accounts.models import Organisation
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
@@ -17,14 +17,14 @@ from apps.core.precompiled import Precompiled
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Pin, Service
 from apps.deployments.production.live_status import LiveStatus, get_live_status
-from apps.deployments.targets.availability import IS_UNAVAILABLE, Availability, get_stored_availability
+from apps.deployments.targets.availability import Availability, get_stored_availability
 from apps.deployments.targets.eligibility import (
     VERDICT_STATUSES,
     Eligibility,
     TargetStatus,
     annotate_eligibility,
-    filter_default_targets,
     get_eligibility,
+    select_default_target,
 )
 from apps.deployments.targets.staleness import annotate_releases_behind, describe_staleness
 
@@ -94,7 +94,7 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
         environments.defer(None)  # load any fields that the caller deferred
         .select_related("service")
         .annotate(
-            rollback_target_id=Precompiled(Environment, _build_rollback_target_subquery, UUIDField()),
+            rollback_target_id=Precompiled(Environment, select_default_target, UUIDField()),
             open_pin=Precompiled(Environment, _build_pin_subquery, JSONField()),
         )
     )
@@ -112,17 +112,6 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
 def _build_pin_subquery() -> Subquery:
     open_pins = Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None)
     return Subquery(open_pins.values_list(JSONObject(holds="holds")))
-
-
-def _build_rollback_target_subquery() -> Coalesce:
-    """Select the ID of an environment's default rollback target, preferring one that is still available.
-
-    Both subqueries follow the index order and stop at the first match, regardless of the number of releases.
-    """
-    newest_first = filter_default_targets(Deployment.objects.filter(environment=OuterRef("pk"))).values("pk")
-    available = newest_first.exclude(IS_UNAVAILABLE)
-    unavailable = newest_first.filter(IS_UNAVAILABLE)
-    return Coalesce(Subquery(available[:1]), Subquery(unavailable[:1]))
 
 
 def _build_summary(environment: Any, deployments_by_id: Mapping[UUID, Deployment]) -> ProductionSummary:

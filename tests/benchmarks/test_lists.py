@@ -36,7 +36,7 @@ PAGES = (
     "/", "/services/", "/services/?find=service", "/playbooks/", "/matrix/", "/drills/", "/people/",
     "/people/?find=person", "/people/access/", "/notification-rules/", "/automatic-rollbacks/",
     "/alert-rules/", "/status-page/", "/subscribers/", "/search/?q=service", "/search/?q=trouble",
-    "/incident-metrics/performance/?by=service",
+    "/incident-metrics/performance/?by=service", "/release-verification/",
     "/message-templates/",
 )  # fmt: skip
 LISTS = (

@@ -11,7 +11,6 @@ from apps.communications.models import Update
 from apps.communications.updates import lifecycle
 from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.dashboard.due_items import list_due_items
 from apps.incidents import lifecycle as incidents
 from apps.timeline.models import Event
 
@@ -25,9 +24,6 @@ def test_update_is_logged_for_audience_and_sets_next_deadline(incident, ian):
         "stakeholder",
         "Ian Commander posted an update for stakeholders: Links fail.",
     )
-    assert [deadline.title for deadline in list_due_items(incident.organisation_id)] == [
-        f"Next update: {incident.title}"
-    ]
 
 
 def test_only_external_update_clears_next_update_deadline(incident, ian):

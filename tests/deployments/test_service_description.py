@@ -51,7 +51,7 @@ def test_form_links_dependencies_to_internal_services(production, mavericks, ada
         ("Accounts", "accounts"),
         ("PDFKit", None),
     ]
-    assert "depends on this service" in " ".join(client.get(f"/services/{other.slug}/").content.decode().split())
+    assert "/services/portal/" in client.get(f"/services/{other.slug}/").text.partition("Dependent services")[2]
     # Only administrators can change a service, and a service cannot depend on itself.
     with pytest.raises(ForbiddenError):
         change_service(other, by=ivo, audience="Everybody")

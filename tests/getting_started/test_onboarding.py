@@ -86,7 +86,7 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
 
     # Step 3: invite an approver.
     assert get_missing_step() == "No one is available to approve a rollback."
-    assert "No approver available" in ana.get("/").content.decode().partition("v2.30.4")[2]
+    assert "No one is available to approve a rollback." in ana.get("/").text
     ana.post("/start/approvers/", {"email": "ben@tidepool.example", "name": "Ben", "role": "incident-commander"})
     assert get_missing_step() == "No one can approve a rollback until Ben accepts the invitation."
     progress = OnboardingProgress(Person.objects.get(email=ANA))

@@ -37,14 +37,16 @@ def create_recovered_incident(environment: Any) -> Incident:
 
 @pytest.mark.parametrize(
     ("failures", "expected_text"),
-    [(None, "1 not monitored"), (0, "1 of 1 service is healthy"), (5, LIMIT_EXCEEDED_MESSAGE)],
+    [(None, ">Unknown<"), (0, ">Healthy<"), (5, LIMIT_EXCEEDED_MESSAGE)],
 )
 def test_home_page_shows_measured_health(
     browser_for: Any, ian: Any, environment: Any, failures: int | None, expected_text: str
 ) -> None:
     if failures is not None:
         record_probe_round(environment, failures)
-    assert expected_text in " ".join(browser_for(ian).get("/").content.decode().split())
+    html = " ".join(browser_for(ian).get("/").text.split())
+    assert expected_text in html
+    assert (">Healthy<" in html) is (failures == 0)
 
 
 @pytest.mark.parametrize("failures", [None, 0, 5])
@@ -104,10 +106,10 @@ def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -
 
 def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:
     incident = IncidentFactory(environment=environment)
-    assert "Stakeholders have not been notified yet." in browser_for(ian).get("/").content.decode()
+    assert "No stakeholder update yet" in browser_for(ian).get("/").content.decode()
     update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "Links fail."}
     incident.updates.create(organisation_id=incident.organisation_id, author=ian, **update_fields)
-    assert "Stakeholders have not been notified yet." not in browser_for(ian).get("/").content.decode()
+    assert "No stakeholder update yet" not in browser_for(ian).get("/").content.decode()
 
 
 def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian: Any, environment: Any) -> None:

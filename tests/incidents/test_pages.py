@@ -22,11 +22,10 @@ def active_incident(environment):
 
 
 def test_home_page_shows_incident_release_rollback_target_and_next_step(browser_for, ian, active_incident):
-    html = browser_for(ian).get("/").content.decode()
-    for fact in ("Share links fail for agencies", "v2.31.0", "Tom Okafor", "v2.30.4", "65%", "RTO expires in"):
+    html = browser_for(ian).get("/").text
+    for fact in ("Share links fail for agencies", "v2.31.0", "v2.30.4"):
         assert fact in html
-    assert "Propose rollback to v2.30.4" in html
-    assert html.count('class="button primary large"') == 1
+    assert f"/rollbacks/new/?environment={active_incident.environment_id}" in html
 
 
 def test_countdown_is_hidden_after_recovery_deadline(browser_for, ian, environment):
@@ -37,18 +36,12 @@ def test_countdown_is_hidden_after_recovery_deadline(browser_for, ian, environme
     assert "</count-down> left" not in html
 
 
-def test_home_page_shows_how_soon_after_release_incident_started(browser_for, ian, active_incident):
-    # The release went live 14 minutes ago and the incident started 9 minutes ago.
-    html = browser_for(ian).get("/").content.decode()
-    assert "The issue started 5m" in html
-
-
-def test_home_page_without_active_incident_lists_recent_ones(browser_for, ian, environment):
+def test_home_page_omits_resolved_incidents(browser_for, ian, environment):
     lifecycle.resolve(IncidentFactory(environment=environment, title="Yesterday"), by=ian)
     html = browser_for(ian).get("/").content.decode()
-    assert "No active incidents" in html
+    assert "No open incidents" in html
     assert "Declare incident" in html
-    assert "Yesterday" in html
+    assert "Yesterday" not in html
 
 
 def test_stakeholder_sees_only_status_pages(browser_for, stella, active_incident):
@@ -209,7 +202,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
 ):
     browser = browser_for(ian)
     for path, max_queries in (
-        ("/", 40),
+        ("/", 26),
         (active_incident.get_absolute_url(), 28),
         ("/incidents/", 11),
         (active_incident.status_url, 18),
@@ -221,6 +214,6 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for number in range(40):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
-    for path, max_queries in (("/", 40), (active_incident.get_absolute_url(), 28), (active_incident.status_url, 18)):
+    for path, max_queries in (("/", 26), (active_incident.get_absolute_url(), 28), (active_incident.status_url, 18)):
         with django_assert_max_num_queries(max_queries):
             browser.get(path)

@@ -77,7 +77,7 @@ def test_production_panel_rerenders_only_on_relevant_events(incident, new_events
         rendered_ids.append({re.search('"#(.+?)"', name)[1] for name in fragment.parts})
         query_counts.append(len(captured))
     assert rendered_ids[1] - rendered_ids[0] == {"now-production"}
-    assert rendered_ids[0] == {"now-incidents", "now-promised", "now-news"}
+    assert rendered_ids[0] == {"now-incidents", "now-news"}
     assert query_counts[0] < query_counts[1]
 
 

@@ -305,6 +305,7 @@ DEPLOYMENTS = {
     "deployments:create_service": requires(ADMINISTER, body={"name": "New", "slug": "new", "rto_minutes": "60"}),
     "deployments:change_service": requires(ADMINISTER, body={"name": "Portal", "rto_minutes": "60"}),
     "deployments:archived": SIGNED_IN,
+    "deployments:verification_settings": INTERNAL_ONLY,
     "deployments:archive_service": requires(ADMINISTER),
     "deployments:restore_service": requires(ADMINISTER),
     "deployments:archive_environment": requires(ADMINISTER),

@@ -22,7 +22,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Case, Exists, F, Func, Model, OuterRef, Q, QuerySet, Subquery, Value, When
 from django.db.models.functions import Cast, Coalesce, JSONObject, Now
-from django.db.models.lookups import GreaterThan
+from django.db.models.lookups import GreaterThan, In
 
 from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
@@ -33,10 +33,12 @@ from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.verdicts import build_has_verdict_filter
+from apps.deployments.targets.availability import IS_UNAVAILABLE
 from apps.deployments.verification import VerificationState
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 
+MAX_TARGET_CANDIDATES = 10_000
 NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 MAY_BE_KNOWN_GOOD = Q(good=True) | Q(verification_state=VerificationState.VERIFIED)  # unless it is excluded
 
@@ -134,6 +136,16 @@ class _EqualsAny(Func):
     output_field = models.BooleanField()
 
 
+class _FirstEligible(Subquery):
+    """The first `candidate_id` of an ordered, sliced queryset whose `is_eligible` is true.
+
+    Because of the slice, Postgres computes `is_eligible` after sorting, and only up to the first match. As a filter,
+    it would be computed for every row whenever the planner prefers a sort to the index.
+    """
+
+    template = "(SELECT candidate_id FROM (%(subquery)s) AS candidates WHERE is_eligible LIMIT 1)"
+
+
 _incident_source: RequiredHook[IncidentSource] = RequiredHook("incident source")
 
 
@@ -176,6 +188,23 @@ def filter_default_targets(deployments: QuerySet[Deployment], *, allow_unverifie
     conflicts = Environment.objects.filter(is_newer | is_live_code, pk=OuterRef("environment"))
     eligible = filter_eligible(deployments.filter(~Exists(conflicts)), allow_unverified=allow_unverified)
     return eligible.order_by("-deployed_at", "-pk")
+
+
+def select_default_target() -> Subquery:
+    """Select the ID of the outer environment's first `filter_default_targets` row, preferring an available one."""
+    is_newer = Q(deployed_at__gt=OuterRef("live__deployed_at"))
+    is_live_code = Q(pk=OuterRef("live")) | Q(release=OuterRef("live__release"))
+    # CASE treats a comparison with NULL as false, whereas negating it would drop the row.
+    is_candidate = Case(When(is_newer | is_live_code | Q(preview_reviewed=False), then=False), default=True)
+    candidates = Deployment.objects.filter(is_candidate, environment=OuterRef("pk"))
+    available_first = candidates.order_by(Case(When(IS_UNAVAILABLE, then=True), default=False), "-deployed_at", "-pk")
+
+    # The status is expensive, so skip it for deployments that cannot qualify, such as imported history.
+    may_qualify = MAY_BE_KNOWN_GOOD | Q(Exists(LivePeriod.objects.filter(deployment=OuterRef("pk"))))
+    has_eligible_status = In(_get_status_expression(), [status.value for status in ELIGIBLE_STATUSES])
+    is_eligible = Case(When(may_qualify, then=has_eligible_status), default=False)
+    rows = available_first.values(candidate_id=F("pk"), is_eligible=is_eligible)
+    return _FirstEligible(rows[:MAX_TARGET_CANDIDATES], output_field=models.UUIDField())
 
 
 def _get_status_expression() -> Precompiled:

@@ -70,4 +70,4 @@ def test_readiness_queries_do_not_grow_with_the_environments(production, store_c
     for url in ("/", SERVICE_URL):
         with CaptureQueriesContext(connection) as queries:
             browser.get(url)
-        assert sum('FROM "readiness_' in query["sql"] for query in queries) in (1, 2)
+        assert sum('FROM "readiness_' in query["sql"] for query in queries) == (1 if url == "/" else 3)

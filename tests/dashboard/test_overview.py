@@ -1,0 +1,124 @@
+"""What the overview lists, for whom, and at what cost."""
+
+from datetime import timedelta
+
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from apps.accounts.visibility import FULL_VISIBILITY
+from apps.communications.page_models import Page, PageLevel
+from apps.dashboard.inbox import build_inbox
+from apps.dashboard.overview import Overview
+from apps.deployments.lifecycle import mark_unfit
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
+from apps.timeline.audit_log import SYSTEM
+from tests.accounts.conftest import sign_in
+from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import EnvironmentFactory
+from tests.detection.support.failed_verification import add_scoped_person
+from tests.incidents.factories import IncidentFactory, record_probe_round
+from tests.rollbacks.conftest import ONLY_HOSTING
+
+
+def list_actions(person):
+    inbox = build_inbox(Overview(person.organisation_id, FULL_VISIBILITY), person, [])
+    return [task.action for task in inbox.tasks]
+
+
+def test_known_bad_live_release_is_not_healthy_and_can_be_rolled_back(regions, commander):
+    browser = sign_in(commander)
+    assert browser.get("/").text.count(">Healthy<") == 3
+    mark_unfit(regions[0].live, by=SYSTEM, reason="Corrupts uploads")
+
+    for path in ("/", "/services/", "/services/uploads/"):
+        html = browser.get(path).text
+        assert html.count(">Bad release<") == 3
+        assert ">Healthy<" not in html
+        assert all(f"/rollbacks/new/?environment={region.pk}" in html for region in regions)
+    for path in ("/", "/services/uploads/"):
+        assert f"/rollbacks/new/?release={regions[0].live.release_id}" in browser.get(path).text
+
+
+def test_problems_are_listed_first(regions, monkeypatch):
+    eu, us, _ = regions
+    monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 3)
+    unmonitored = EnvironmentFactory(service=eu.service, name="za")
+    record_probe_round(us, failures=10)
+    Deployment.objects.filter(pk=eu.live_id).update(verification_state="failed")
+
+    rows = Overview(eu.organisation_id, FULL_VISIBILITY).environment_rows
+
+    assert [row.environment for row in rows] == [us, eu, unmonitored]
+
+
+def test_overdue_update_needs_only_those_who_can_post_it(regions, commander):
+    IncidentFactory(environment=regions[0])
+    Incident.objects.update(next_update_at=timezone.now() - timedelta(minutes=8))
+
+    assert "Overdue by" in sign_in(commander).get("/now/pending-actions/").text
+    assert list_actions(add_scoped_person(regions[0], ["see", "see_internal"])) == []
+
+
+def test_page_needs_the_commander_until_it_is_acknowledged(regions, commander):
+    incident = IncidentFactory(environment=regions[0])
+    Incident.objects.update(commander=commander)
+    now = timezone.now()
+    incident.pages.create(
+        organisation=incident.organisation,
+        environment=regions[0],
+        level=PageLevel.values[0],
+        triggered_at=now,
+        routed_at=now,
+    )
+    assert list_actions(commander)[0] == "View page"
+
+    Page.objects.update(acknowledged_at=now, escalates_at=None)
+    assert "View page" not in list_actions(commander)
+
+
+def test_stopped_rollback_comes_first(scenario):
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    scenario.outside.inject_fault("status", status=401, slug="vercel", times=10)
+    assert scenario.run(rollback).state == "needs_operator"
+
+    assert list_actions(scenario.rae)[0] == "View rollback"
+    assert "View rollback" not in list_actions(scenario.ava)  # may approve, but not operate
+
+
+def test_query_count_does_not_depend_on_incidents_or_environments(regions, add_regions, commander):
+    browser = sign_in(commander)
+    query_counts = []
+    for names in (["first"], ["second", "third", "fourth"]):
+        for environment in add_regions(regions[0].service, names):
+            IncidentFactory(environment=environment)
+        Deployment.objects.filter(version="v3.8.0").update(verification_state="failed")
+        browser.get("/")
+        with CaptureQueriesContext(connection) as queries:
+            browser.get("/")
+        query_counts.append(len(queries))
+
+    assert query_counts[0] == query_counts[1]
+
+
+def test_health_needs_internal_access(regions):
+    browser = sign_in(add_scoped_person(regions[0], ["see", "register_deployments"]))
+
+    for path in ("/services/", "/services/uploads/", "/services/uploads/now/", "/services/uploads/matrix/"):
+        html = browser.get(path).text
+        assert "v3.8.0" in html
+        assert ">Healthy<" not in html
+
+
+def test_verification_settings_name_only_visible_environments(regions):
+    eu, us, _ = regions
+    Environment.objects.filter(pk=us.pk).update(name="hidden-region")
+    Environment.objects.filter(pk=eu.pk).update(requires_verification_in=us, verification_minutes=45)
+    admin = PersonFactory(organisation=eu.organisation, roles=["admin"])
+
+    assert "/services/uploads/eu/change/" in sign_in(admin).get("/release-verification/").text
+    html = sign_in(add_scoped_person(eu, ["see", "see_internal"])).get("/release-verification/").text
+    assert "45 min" in html
+    assert "hidden-region" not in html
+    assert "/services/uploads/eu/change/" not in html

@@ -1,0 +1,105 @@
+"""The first screens of the overview and the service page, and their layout with extreme data."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from django.db import connections
+from playwright.sync_api import expect
+
+from apps.deployments.models import Deployment, Environment, Release, Service
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import ServiceFactory
+from tests.incidents.factories import IncidentFactory
+from tests.readiness.reporting.conftest import build_failure
+from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.stories.cast import list_accessibility_issues
+
+pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
+
+
+@contextmanager
+def open_overview(settings, person):
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        page.set_viewport_size(DESKTOP_SCREEN)
+        sign_in_with_password(page, person.email)
+        page.wait_for_url(f"{base_url}/")
+        yield page
+
+
+def assert_accessible(page):
+    for color_scheme in ("light", "dark"):
+        page.emulate_media(color_scheme=color_scheme)
+        assert list_accessibility_issues(page) == []
+
+
+def test_overview_shows_a_new_approval_on_the_first_screen(settings, scenario, add_regions, store_check):
+    service = ServiceFactory(organisation=scenario.organisation, name="Uploads API")
+    regions = add_regions(service, ["eu", "us", "ap", "au", "uk"])
+    for environment in (scenario.environment, *regions):
+        store_check(environment)
+    IncidentFactory(environment=regions[0], title="Captions load slowly", severity="P3")
+
+    with open_overview(settings, scenario.ava) as page:
+        playbook = ONLY_HOSTING.replace("steps:", "losses: [Carts are emptied.]\nsteps:")
+        with ThreadPoolExecutor(max_workers=1) as thread:  # the ORM refuses to run in Playwright's event loop
+            thread.submit(scenario.propose, playbook).result()
+            thread.submit(connections.close_all).result()
+        review = page.get_by_role("link", name="Review rollback")
+        expect(review).to_be_visible(timeout=20_000)
+        required = [review, page.get_by_text("1 data loss"), page.locator("#now-incidents")]
+        rows = page.locator("#now-production tbody tr")
+
+        assert_first_screen(page, *required, rows.nth(5), max_words=190)
+        assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        assert_first_screen(page, *required, rows.first, max_words=110)
+
+
+def test_service_page_opens_on_the_failing_check(settings, regions, commander, store_check):
+    eu, us, ap = regions
+    store_check(eu)
+    store_check(us)
+    store_check(ap, build_failure())
+
+    with open_overview(settings, commander) as page:
+        page.goto("/services/uploads/")
+        fix = page.get_by_role("link", name="Replace the token.")
+        roll_back = page.get_by_role("link", name="Roll back Uploads API ap")
+        verification = page.locator(f"#verification-{eu.pk}")
+        assert_first_screen(page, page.locator("#release-matrix"), roll_back, verification, fix, max_words=220)
+        assert_accessible(page)
+
+        page.get_by_role("navigation", name="Environment").get_by_role("link", name="us").click()
+        expect(page.locator(f"#readiness-{us.pk}")).to_be_visible()
+        expect(fix).to_be_hidden()
+        page.get_by_role("link", name="Rollback target").first.click()
+        expect(page.get_by_role("button", name="Mark v3.7.1 as known bad")).to_be_visible()
+
+
+def test_long_names_and_many_rows_keep_roll_back_reachable(settings, regions, commander):
+    organisation = commander.organisation
+    for _ in range(20):
+        IncidentFactory(environment=regions[0], title="x" * 200)
+    fleet = ServiceFactory(organisation=organisation)
+    Environment.objects.bulk_create(
+        Environment(organisation=organisation, service=fleet, name=f"region-{number}") for number in range(600)
+    )
+    Service.objects.filter(slug="uploads").update(name="s" * 120)
+    Environment.objects.filter(pk=regions[0].pk).update(name="e" * 60)
+    for model in (Deployment, Release):
+        model.objects.update(version="v" * 100)
+
+    with open_overview(settings, commander) as page:
+        expect(page.locator("#now-production tbody tr")).to_have_count(20)
+        assert_usable_on_every_screen(page, page.locator("[data-roll-back]"))
+        page.goto("/services/uploads/")
+        assert_usable_on_every_screen(page, page.locator("[data-roll-back]"))
+
+
+def test_empty_installation_leads_to_setup(settings):
+    with open_overview(settings, PersonFactory(roles=["admin"])) as page:
+        assert_usable_on_every_screen(page, page.get_by_role("link", name="Connect hosting provider"))
+        assert_accessible(page)
