@@ -153,6 +153,7 @@ class Rollback(Approvable):
     reason: str
     incident: str
     service: str
+    service_name: NotRequired[str]
     environment: str
     target: Versioned
     approvals: Approvals

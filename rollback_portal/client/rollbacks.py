@@ -130,7 +130,8 @@ def _is_about_target(finding: Finding) -> bool:
 
 def format_title(rollback: Rollback) -> str:
     verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
-    location = f"{rollback['service']} {rollback['environment']}"
+    service_name = rollback.get("service_name", rollback["service"])  # older servers send only the slug
+    location = f"{service_name} {rollback['environment']}"
     return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}")
 
 

@@ -156,8 +156,8 @@ def test_overdue_request_shows_time_left_to_vote(team: Any) -> None:
     approval_request = team.request_approval(due_minutes=0.0001)
     browser = sign_in(team.ava)
     page = " ".join(browser.get(f"/approvals/{approval_request.pk}/").content.decode().split())
-    assert "Overdue since" in page
-    assert "You can still approve or reject." in page
+    assert "Overdue." in page
+    assert "data-approve" in page
     # The countdown shows the time until expiry (60 minutes), not the elapsed due time.
     for html in (page, browser.get("/").content.decode()):
         assert ">0:00<" not in html

@@ -15,7 +15,6 @@ from apps.deployments.production import host_polling
 from apps.getting_started.stages import NEXT_TARGET_TEXT, OnboardingProgress, get_setup_hint
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.rollbacks.planning.formatting import build_version_box
 
 PASSWORD = "a long sentence for tests"
 ANA = "ana@tidepool.example"
@@ -81,8 +80,8 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     )
     ana.post("/start/releases/", {"environment": environment.pk, "releases": ["dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"]})
     assert sorted(environment.deployments.filter(good=True).values_list("version", flat=True)) == ["v2.30.3", "v2.30.4"]
-    box = build_version_box(environment.deployments.get(version="v2.30.4"), "To")
-    assert "Fix share link previews" in render_to_string("parts/_version_box.html", {"box": box})
+    row = {"label": "To", "deployment": environment.deployments.get(version="v2.30.4")}
+    assert "Fix share link previews" in render_to_string("rollbacks/_deployment_row.html", row)
 
     # Step 3: invite an approver.
     assert get_missing_step() == "No one is available to approve a rollback."

@@ -52,7 +52,7 @@ def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, 
     worker.write_heartbeat()
     refreshed_page = browser.get(f"{path}workers/?were=0").content.decode()
     assert "The background worker is not running." not in refreshed_page
-    assert "data-approve" in refreshed_page
+    assert "data-approve" in browser.get(f"{path}actions/").text
     assert browser.get(f"{path}workers/?were=1").status_code == 204
     Worker.objects.update(heartbeat_at=timezone.now() - timezone.timedelta(minutes=1))
     assert "The background worker is not running." in browser.get(f"{path}workers/?were=1").content.decode()
@@ -77,7 +77,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     )
     assert reminders.filter(person=None).count() == 1, "one channel message, in addition to the direct messages"
     page = browser.get(path).content.decode()
-    assert "· reminded <" in page
+    assert "Reminded <" in page
     assert "Sending a reminder to Founder: " in page
     # The limit applies to the whole request, not to each slot.
     assert browser.post(reminders_url, {"slot_position": "2"}).status_code == 429
@@ -110,7 +110,7 @@ def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:
     rollback = scenario.propose()
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     for expected_text in (
-        "Roll back portal to v2.30.4 in production",
+        "Roll back portal production to v2.30.4",
         "Only disable 2 feature flags from this release",
         "Roll back further, to v2.30.3",
         "Fix v2.31.0 and roll forward",

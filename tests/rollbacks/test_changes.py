@@ -14,7 +14,6 @@ from apps.metrics.definitions import LOSS_RATE
 from apps.metrics.selection import Selection
 from apps.rollbacks import incident_progress, lifecycle
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.views import run_page
 from rollback_portal.client.watching import run_lines
 from tests.accounts.conftest import sign_in
 from tests.html import compact_html
@@ -61,12 +60,14 @@ def test_summaries_list_changes_without_quoting_provider_error(scenario: Scenari
 
 
 def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, failed: Rollback) -> None:
-    page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{failed.pk}/"))
-    assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "unchanged", "not_run", "live"]
-    context = run_page.build_shared_context(failed)
+    response = sign_in(scenario.rae).get(f"/rollbacks/{failed.pk}/")
+    page = compact_html(response)
+    assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "not_run"]
+    assert "was last seen on v2.31.0" in page
+    context = response.context
     assert failed.steps.get(position=2).message not in context["failure"].lines
     assert context["steps"][2]["word"] == "Not run"
-    assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Rejected"
+    assert context["steps"][1]["mark"] == "failed"
 
 
 def test_steps_that_never_ran_lose_no_data(scenario: Scenario, failed: Rollback) -> None:

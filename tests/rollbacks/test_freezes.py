@@ -90,7 +90,7 @@ def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_roll
     worker.write_heartbeat()
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{frozen_rollback.pk}/"))
     assert "The run is blocked until the rollback freeze is lifted." in page
-    assert "unknown while the run is waiting" in page
+    assert "progress-stopped" in page
     assert "Starting the next step." not in page
     assert incident_progress.get_forecast(scenario.incident).healthy_at is None
 

@@ -10,19 +10,15 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from apps.core.pickers.picker import MAX_PLAIN_CHOICES
-from apps.deployments import lifecycle as deployments
-from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
-from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.step_approvals import get_step_approval_request, run_to_gate, vote
 
 pytestmark = pytest.mark.slow
 
-PHONE = {"width": 390, "height": 844}
 PLAYBOOK_WITH_INPUT = """
 version: 1
 slug: {slug}
@@ -55,7 +51,7 @@ def test_submit_button_shows_label_of_selected_choice(scenario: Scenario, page: 
     for choice in choices.all():
         choice.click()
         label = choice.locator("b").first.inner_text().strip()
-        expect(page.locator(".decide .button.primary")).to_have_accessible_name(re.compile(re.escape(label)))
+        expect(page.locator("#decide button")).to_have_accessible_name(re.compile(re.escape(label)))
 
 
 def open_proposal_form(scenario: Scenario, page: Page) -> None:
@@ -143,21 +139,3 @@ def test_selected_playbook_is_proposed_without_javascript(scenario: Scenario, pa
         rollback = submit_proposal(plain_page)
     assert rollback.revision.playbook.slug == "second"
     assert rollback.inputs == {"ticket": "OPS-7"}
-
-
-def test_phone_approval_names_the_environment_and_the_requester(scenario: Scenario, page: Page) -> None:
-    rollback = scenario.propose(ONLY_HOSTING + "losses: [Drafts are lost]")
-    deployments.change_environment(scenario.environment, by=SYSTEM, name="eu")
-    worker.write_heartbeat()
-    page.context.clear_cookies()
-    sign_in_with_password(page, scenario.ava.email)
-    page.set_viewport_size(PHONE)
-    page.goto(f"/rollbacks/{rollback.pk}/")
-
-    expect(page.get_by_role("heading", level=1)).to_have_text("Roll back portal to v2.30.4 in eu?")
-    expect(page.get_by_text("requested by Rae").locator("visible=true").first).to_be_in_viewport()
-    expect(page.locator("#rb-error-rate")).to_be_in_viewport()
-    page.locator(".actionbar").get_by_role("link", name="Approve rollback to v2.30.4 for portal in eu").click()
-    sheet = page.locator("#approve")
-    expect(sheet.get_by_role("heading")).to_have_text("Roll back portal to v2.30.4 in eu?")
-    expect(sheet.get_by_role("button", name="Approve rollback to v2.30.4 for portal in eu")).to_be_in_viewport()

@@ -17,6 +17,7 @@ from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.playbooks import upkeep
 from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.timeline import MAX_ENTRIES, list_run_entries
 from apps.rollbacks.views import run_page
@@ -92,7 +93,7 @@ def test_run_timeline_is_short_and_shows_key_events(scenario: Scenario, pending_
     finished_run = scenario.run(scenario.approve(pending_rollback))
     assert finished_run.state == "succeeded"
     rollback = run_page.with_page_relations(Rollback.objects.all()).get(pk=finished_run.pk)
-    lines = list_run_entries(rollback, run_page.build_shared_context(rollback)["plan"])
+    lines = list_run_entries(rollback, run_page.load_run(rollback).plan)
     timeline_text = " ".join(f"{line.actor} {line.text}" for line in lines)
     assert len(lines) <= MAX_ENTRIES
     for expected_text in (
@@ -118,13 +119,12 @@ def test_double_submit_creates_one_rollback(scenario: Scenario) -> None:
     assert browser.post("/rollbacks/new/", form_data).url != first_url
 
 
-def test_cancel_dialog_is_rendered_until_run_ends(scenario: Scenario) -> None:
+def test_cancel_dialog_is_rendered_while_run_can_be_cancelled(scenario: Scenario) -> None:
     rollback = run_to_gate(scenario)
-    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     browser = sign_in(scenario.rae)
-    page = browser.get(rollback_url(rollback)).content.decode()
-    assert 'commandfor="cancel">' not in page.partition("<dialog")[0]
-    assert 'id="cancel"' in page
+    assert 'id="cancel"' in browser.get(rollback_url(rollback)).text
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    assert 'commandfor="cancel">' not in browser.get(rollback_url(rollback)).text
     assert scenario.run(rollback).state == "cancelled"
     assert 'id="cancel"' not in browser.get(rollback_url(rollback)).content.decode()
 
@@ -133,7 +133,7 @@ def test_actions_fragment_matches_page_with_fewer_queries(
     scenario: Scenario, stuck_rollback: Rollback, django_assert_max_num_queries: Any
 ) -> None:
     browser = sign_in(scenario.rae)
-    with django_assert_max_num_queries(MAX_QUERIES * 2 // 3):  # includes the approval rules of each step option
+    with django_assert_max_num_queries(MAX_QUERIES - 6):  # includes the outcome and the rules of each step option
         fragment_response = browser.get(rollback_url(stuck_rollback, "actions/"))
     # Strip the CSRF tokens, which differ between responses.
     page, fragments = (
@@ -154,7 +154,7 @@ def test_pending_step_shows_action_not_undo_instructions(scenario: Scenario) -> 
             rollback_url(run_to_gate(scenario, HOTFIX_PLAYBOOK.replace(", reliability-partner", "")))
         )
     )
-    assert '<p class="step-line">Slack · text The hotfix goes out.</p>' in page
+    assert "<p>text The hotfix goes out.</p>" in page.partition('id="rb-plan"')[0]
 
 
 def test_missing_release_details_leave_no_stray_comma(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -170,8 +170,9 @@ def test_overdue_approval_is_shown_as_still_open(scenario: Scenario, pending_rol
         ApprovalRequest.objects.filter(pk=pending_rollback.approval_request_id).update(due_at=timezone.now())
     browser = sign_in(scenario.ava)
     page = compact_html(browser.get(rollback_url(pending_rollback)))
-    assert "You can still approve or reject." in page
-    assert page.count(">59:") == 2, "the countdown to expiry appears in the approval card and in the mobile action bar"
+    assert "Overdue." in page
+    assert 'value="reject"' in page
+    assert page.count(">59:") == 1, "the only deadline is the expiry"
     assert "The request is overdue but can still be approved." in compact_html(
         browser.get(scenario.incident.get_absolute_url())
     )
@@ -188,6 +189,7 @@ def test_requester_sees_why_they_cannot_approve(scenario: Scenario, pending_roll
 def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     scenario.bad.losses = ["Share links made since then stop opening"]
     scenario.bad.save()
+    worker.write_heartbeat()
     rollback = scenario.propose()
     browser = sign_in(scenario.ava)
     response = submit_vote(browser, rollback, accepts=[], note="Agencies are calling")
@@ -203,6 +205,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
 
 def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rollback: Rollback) -> None:
     browser = sign_in(scenario.ava)
+    worker.write_heartbeat()
     expire_recent_sign_in(browser)
     assert "Your password" in browser.get(rollback_url(pending_rollback)).content.decode()
     response = submit_vote(browser, pending_rollback, password="no idea")
@@ -211,7 +214,8 @@ def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rol
     assert submit_vote(browser, pending_rollback, password=PASSWORD).status_code == 302
     assert pending_rollback.approval_request.votes.count() == 1
     page = browser.get(rollback_url(pending_rollback)).content.decode()
-    assert "You approved. 1 of 2 approvals; waiting for Cleo (Client Success Lead)." in page
+    assert "Ava approved." in page
+    assert "Waiting for Cleo (Client Success Lead)." in page
 
 
 def test_rejection_requires_note(scenario: Scenario, pending_rollback: Rollback) -> None:

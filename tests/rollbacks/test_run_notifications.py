@@ -38,7 +38,7 @@ def list_chat_messages(reason_prefix: str) -> list[str]:
 def test_waiting_run_shows_the_manual_instructions(scenario: Scenario) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     html = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Compare the newest rows." in html.partition('id="failure"')[2].partition("</section>")[0]
+    assert "Compare the newest rows." in html.partition('data-failure="manual"')[2].partition("</section>")[0]
 
 
 def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario) -> None:
@@ -113,7 +113,7 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
     assert run_notifications.announce_runs() > 0
     assert run_notifications.announce_runs() == 0, "a run is announced only once"
     mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
-    assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4 in production", scenario.rae)
+    assert (mail.subject, mail.person) == ("Failed: Roll back portal production to v2.30.4", scenario.rae)
     assert "Last seen live: v2.30.4" in mail.text
     assert "Changed, not undone: Put the previous version back" in mail.text
 

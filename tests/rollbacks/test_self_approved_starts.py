@@ -10,6 +10,7 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
+from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -44,9 +45,10 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     run_url = browser.post("/rollbacks/new/", build_form_data(no_approval_scenario))["Location"]
     rollback = Rollback.objects.get()
     assert (run_url, rollback.state) == (f"/rollbacks/{rollback.pk}/", "awaiting_approval")
+    worker.write_heartbeat()
     page = browser.get(run_url).content.decode()
     assert "No approval needed" in page
-    assert f"I accept: {LOSS}" in page
+    assert f"I accept: </span>{LOSS}" in page
     assert "Reject" not in page
     incident_page = browser.get(no_approval_scenario.incident.get_absolute_url()).content.decode()
     assert "Ready to start" in incident_page
@@ -57,7 +59,8 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     reauth_url = browser.post(f"{run_url}approval/", form_data)["Location"]
     assert reauth_url.startswith("/accounts/reauthenticate/")
     assert browser.post(reauth_url, {"password": PASSWORD})["Location"] == run_url
-    assert browser.get(run_url).context["submitted"] == {"accepts": [LOSS], "confirm": "portal", "note": ""}
+    submitted = browser.get(run_url).context["submitted"]
+    assert (submitted.accepts, submitted.confirm) == ([LOSS], "portal")
     # The data loss must be accepted and the service name typed correctly.
     assert browser.post(f"{run_url}approval/", {**form_data, "accepts": []}).status_code == 422
     assert browser.post(f"{run_url}approval/", {**form_data, "confirm": "wrong"}).status_code == 422
@@ -70,7 +73,7 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     events = Event.objects.filter(kind__in=["rollback.authorised", "rollback.loss_accepted"])
     assert sorted(events.values_list("text", flat=True)) == [
         f"Rae accepted data loss: {LOSS}",
-        "Started without approval under “P1 starts at once”: Roll back portal to v2.30.4 in production",
+        "Started without approval under “P1 starts at once”: Roll back portal production to v2.30.4",
     ]
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.rollbacks.models import Plan
+from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 
 
@@ -52,7 +53,7 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
     if old_plan["losses"] != new_plan["losses"]:
         yield {
             "fact": "Data loss changed.",
-            "text": "; ".join(new_plan["losses"]) or "No data loss is expected now.",
+            "text": " ".join(map(as_sentence, new_plan["losses"])) or "No data loss is expected now.",
         }
     if old_plan.get("risks") != new_plan.get("risks"):
         risks_text = " ".join(new_plan.get("risks", ()))

@@ -97,7 +97,8 @@ def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
     cursor = stream.get_latest_seq(rollback.organisation_id)
     run = load_run(rollback)
     shared_context = build_shared_context(run, get_visibility(request.person))
-    options = PanelOptions(get_return_url(request, rollback), rollback.plan_hash, is_expanded=bool(request.POST))
+    viewed_hash = request.POST.get("plan_hash") or rollback.plan_hash
+    options = PanelOptions(get_return_url(request, rollback), viewed_hash, is_expanded=bool(request.POST))
     context = _add_viewer_context(request, run, shared_context, options)
     submitted = request.POST or pop_saved_ballot(request, rollback)
     return {**context, "cursor": cursor, "submitted": read_submitted_vote(submitted)}

@@ -88,7 +88,7 @@ def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scen
     approval_request = ApprovalRequest.objects.get(pk=payload["approval"])
     assert (payload["state"], approval_request.title) == (
         "paused",
-        "Resume RB-1: Put the previous version back (portal in production)",
+        "Resume RB-1: Put the previous version back (portal production)",
     )
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now, please").state == "paused"
     assert "Resume RB-1" in sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()

@@ -93,7 +93,7 @@ def test_plan_lists_omitted_steps_and_numbers_remaining_steps(scenario: Any) -> 
         ]
     )
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "<b>Repair the rows</b>: “corrupted” is empty" in page
+    assert "<b>Repair the rows</b> is skipped because “corrupted” is empty" in page
     # The proposal form strikes through omitted steps. Providing the input enables the repair step.
     form = sign_in(scenario.rae).get(
         f"/rollbacks/new/?incident={scenario.incident.pk}&playbook=conditional&input-corrupted=4"
@@ -114,4 +114,4 @@ def test_destructive_manual_step_makes_plan_destructive(scenario: Any) -> None:
     assert rollback.approval_request.confirm == "portal"
     assert "destructive" in rollback.approval_request.rule["decided_by"]["situation"]["impacts"]
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Expected result: The list is empty." in page
+    assert "<dt>Expected result</dt><dd>The list is empty." in page

@@ -16,7 +16,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.approval_rule import get_step_impacts
 from apps.providers import registry
 from apps.rollbacks import lifecycle
-from apps.rollbacks.engine import loop
+from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Attempt, Rollback
@@ -109,16 +109,17 @@ def test_plan_includes_loss_time_window_and_safety_copy(scenario: Scenario, vend
 
 def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     rollback = scenario.propose(RESTORE_PLAYBOOK)
+    worker.write_heartbeat()
     page = browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     for expected_text in (
         "Cannot be undone: step 1",
         LOSS_MESSAGE,
-        "from 01 Mar 2026, 02:15:00 UTC to 01 Mar 2026, 03:00:00 UTC",
+        "From 01 Mar 2026, 02:15:00 UTC to 01 Mar 2026, 03:00:00 UTC",
         "45m at planning time",
         "before-restore",
         "This step cannot be interrupted once sent to Foreign.",
         "foreign.example/support",
-        "type “portal”",
+        "Type the service name <code>portal</code>",
     ):
         assert expected_text in page, expected_text
     previews = api_client_for(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
@@ -244,7 +245,7 @@ def test_cancellation_waits_for_uninterruptible_step(
     scenario: Scenario, vendor: FakeVendor, running_restore: Rollback
 ) -> None:
     page = browser_for(scenario.rae).get(f"/rollbacks/{running_restore.pk}/").content.decode()
-    assert f"No new requests will be sent. Step 1: {UNINTERRUPTIBLE_MESSAGE} Result after cancelling:" in page
+    assert f"Step 1: {UNINTERRUPTIBLE_MESSAGE}" in page.partition('id="cancel"')[2].partition("</dialog>")[0]
     lifecycle.cancel(running_restore, by=scenario.rae, reason="We changed our mind")
     event = Event.objects.filter(kind="rollback.cancellation_asked").latest("id")
     assert event.details["reason"] == f"We changed our mind. Step 1: {UNINTERRUPTIBLE_MESSAGE}"

@@ -68,7 +68,7 @@ def test_configuration_only_rollback_is_chosen_explicitly_and_labelled(scenario:
     assert response["configuration_only"] is True
     assert any("same code" in finding["text"] for finding in response["findings"])
     rollback = Rollback.objects.get(pk=response["id"])
-    assert rollback.approval_request.title == "Roll back portal to v2.30.4 (configuration only) in production"
+    assert rollback.approval_request.title == "Roll back portal production to v2.30.4 (configuration only)"
     assert scenario.run(scenario.approve(rollback)).state == "succeeded"
     assert get_release_verdicts([rollback.target.release_id]) == {}
 

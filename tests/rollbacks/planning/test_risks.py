@@ -10,6 +10,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.data_loss import alias_lost_data
+from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import parse_plan
 from tests.accounts.conftest import sign_in
@@ -27,8 +28,9 @@ def test_risk_must_be_accepted_and_is_not_data_loss(scenario: Scenario, monkeypa
     plan = parse_plan(rollback.plan.canonical)
     assert (plan["risks"], plan["losses"], plan["confirm"]) == ([RISK], [], "")
 
+    worker.write_heartbeat()
     client = sign_in(scenario.ava)
-    assert f"I accept this risk: {RISK}" in client.get(rollback.get_absolute_url()).text
+    assert f"I accept this risk: </span>{RISK}" in client.get(rollback.get_absolute_url()).text
     with pytest.raises(InvalidInputError) as raised:
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.ava)
     assert raised.value.extra["required"] == raised.value.extra["risks"] == [RISK]
@@ -36,5 +38,5 @@ def test_risk_must_be_accepted_and_is_not_data_loss(scenario: Scenario, monkeypa
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(risks=[])
 
     assert scenario.approve(rollback).approved_at
-    assert "Accepted risk:" in client.get(rollback.get_absolute_url()).text
+    assert "Accepted risks" in client.get(rollback.get_absolute_url()).text
     assert not alias_lost_data(Rollback.objects.all()).filter(lost_data=True).exists()

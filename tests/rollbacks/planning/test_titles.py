@@ -45,39 +45,44 @@ MANUAL_STEP = {"kind": "human", "name": "Deploy", "instructions": "Type `make de
 @pytest.mark.parametrize(
     ("steps", "kind", "title", "short"),
     [
-        ([FLAGS, RELEASE], "rollback", "Roll back portal to v2.30.4", "rollback to v2.30.4"),
-        ([MANUAL_STEP], "rollback", "Roll back portal to v2.30.4", "rollback to v2.30.4"),
-        ([RELEASE], "forward", "Roll portal forward to v2.30.4", "roll-forward to v2.30.4"),
+        ([FLAGS, RELEASE], "rollback", "Roll back Portal eu to v2.30.4", "rollback of Portal eu"),
+        ([MANUAL_STEP], "rollback", "Roll back Portal eu to v2.30.4", "rollback of Portal eu"),
+        ([RELEASE], "forward", "Roll Portal eu forward to v2.30.4", "roll-forward of Portal eu"),
         (
             [RELEASE, RESTORE],
             "rollback",
-            "Restore portal data to 1 Mar 2026, 09:00 AEDT",
-            "restore to 1 Mar 2026, 09:00 AEDT",
+            "Restore Portal eu data to 1 Mar 2026, 09:00 AEDT",
+            "restore of Portal eu",
         ),
         (
             [VARIABLE, REBUILD],
             "rollback",
-            "Revert DATABASE_URL on portal to its value in v2.30.4",
-            "revert of DATABASE_URL",
+            "Revert DATABASE_URL on Portal eu to its value in v2.30.4",
+            "revert of DATABASE_URL on Portal eu",
         ),
-        ([REVERT], "rollback", "Revert #42 on portal", "revert of #42"),
-        ([CACHE, ENVIRONMENT_ROLLBACK], "rollback", "Roll back portal to v2.30.4", "rollback to v2.30.4"),
-        ([CACHE, WORKFLOW, FLAGS], "rollback", "Custom playbook on portal", "Custom playbook"),
-        ([CACHE], "rollback", "Clear the portal cache", "cache purge"),
-        ([FLAGS], "rollback", "Turn off 2 flags on portal", "turning off 2 flags"),
-        ([make_action_step("set", "flags")], "rollback", "Custom playbook on portal", "Custom playbook"),
+        ([REVERT], "rollback", "Revert #42 on Portal eu", "revert of #42 on Portal eu"),
+        ([CACHE, ENVIRONMENT_ROLLBACK], "rollback", "Roll back Portal eu to v2.30.4", "rollback of Portal eu"),
+        ([CACHE, WORKFLOW, FLAGS], "rollback", "Custom playbook on Portal eu", "Custom playbook on Portal eu"),
+        ([CACHE], "rollback", "Clear the Portal eu cache", "cache purge on Portal eu"),
+        ([FLAGS], "rollback", "Turn off 2 flags on Portal eu", "turning off 2 flags on Portal eu"),
+        (
+            [make_action_step("set", "flags")],
+            "rollback",
+            "Custom playbook on Portal eu",
+            "Custom playbook on Portal eu",
+        ),
     ],
 )
 def test_title_reflects_most_severe_effect(steps: Any, kind: str, title: str, short: str) -> None:
     target = {"reference": "dpl_1", "version": "v2.30.4", "commit": "4be02aa"}
     plan = {"service": {"slug": "portal"}, "kind": kind, "target": target, "steps": steps}
-    run_title = build_title(plan, "Custom playbook", MELBOURNE, "eu")
-    assert run_title.full == f"{title} in eu"
-    assert run_title.short == f"{short} for portal in eu"
+    run_title = build_title(plan, "Custom playbook", MELBOURNE, "Portal eu")
+    assert run_title.full == title
+    assert run_title.short == short
 
 
 def test_long_title_is_shortened_before_the_environment() -> None:
     plan = {"service": {"slug": "portal"}, "kind": "rollback", "target": {}, "steps": []}
-    title = build_title(plan, "x" * 400, MELBOURNE, "eu").full
+    title = build_title(plan, "x" * 400, MELBOURNE, "Portal eu").full
     assert len(title) == 300
-    assert title.endswith("x in eu")
+    assert title.endswith("x on Portal eu")

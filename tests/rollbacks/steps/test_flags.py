@@ -57,32 +57,31 @@ def get_run_page(scenario: Scenario, rollback: Any) -> str:
     return sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
-def has_target_box(scenario: Scenario, rollback: Any) -> bool:
+def names_target(scenario: Scenario, rollback: Any) -> bool:
     """Return whether the run's page names a release that it switches to."""
-    return bool(sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").context["target_box"])
+    return bool(sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").context["changes_release"])
 
 
 def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) -> None:
     rollback = scenario.propose(FLAGS_ONLY)
     worker.write_heartbeat()
     page_before = get_run_page(scenario, rollback)
-    assert "v2.31.0 stays live." in page_before
-    assert "Stays live" in page_before
-    assert not has_target_box(scenario, rollback)
+    assert "v2.31.0 stays live" in page_before
+    assert not names_target(scenario, rollback)
     assert "Approve turning off 2 flags" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
     finished_run = scenario.run(scenario.approve(rollback))
     page_after = get_run_page(scenario, finished_run)
     assert "Turn off 2 flags on portal" in page_after
-    assert not has_target_box(scenario, finished_run)
+    assert not names_target(scenario, finished_run)
 
 
 def test_redeploy_does_not_claim_to_serve_target(scenario: Scenario) -> None:
     finished_run = scenario.run(scenario.approve(scenario.propose(REDEPLOY_PLAYBOOK)))
     assert finished_run.state == "succeeded"
     page = get_run_page(scenario, finished_run)
-    assert "Serving v2.30.4" not in page
-    assert not has_target_box(scenario, finished_run)
+    assert "Switched to v2.30.4" not in page
+    assert not names_target(scenario, finished_run)
 
 
 def list_audit_comments(scenario: Scenario) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -179,7 +180,12 @@ def test_rows_are_counted_before_first_change_and_compared_afterwards(
         assert "No counts from before the release are available" in step_event.details["message"]
         assert Item.objects.filter(text="Compare the orders").exists()
     page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert '<td class="num">5</td><td class="num">4</td><td class="num wide-only">-1</td><td class="num">1</td>' in page
+    assert re.findall(r'<td data-label="(?:Before|Now|Difference|Missing)">(.*?)</td>', page)[:4] == [
+        "5",
+        "4",
+        "-1",
+        "1",
+    ]
 
 
 @pytest.mark.parametrize(("may_lose", "state"), [(1, "failed"), (2, "succeeded")])
@@ -200,7 +206,7 @@ def test_rows_deleted_by_bad_release_count_as_missing(
     else:  # the run compared them, so no manual comparison is needed
         assert [item.text for item in Item.objects.filter(checklist__title="Afterwards")] == ["Look around"]
     page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert '<th scope="col" class="num">Before release</th>' in page
+    assert '<th scope="col">Before release</th>' in page
 
 
 def test_pre_release_counts_are_read_from_database_history(

@@ -107,8 +107,8 @@ def test_run_releases_lease_until_hold_time_is_reached(scenario: Scenario) -> No
     assert rollback.wake_at
     assert rollback.wake_at > database_now() + timedelta(seconds=20)
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert "Passing since" in page
-    assert "of 15m" in page
+    assert "Passing for" in page
+    assert "of the required 15m" in page
     # The check must pass for 15 minutes: 9 are not enough, and 6 more complete it.
     backdate_hold(rollback, 9)
     loop.advance(rollback.pk)

@@ -121,6 +121,7 @@ class RollbackBase(AliasedSchema):
     group: RollbackMembership | None
     incident: UUID
     service: str
+    service_name: str = Field(description="The display name of the service whose slug is `service`.")
     environment: str
     target: RollbackDeployment
     html_url: str
@@ -136,6 +137,7 @@ class RollbackBase(AliasedSchema):
             group=RollbackMembership.find_for(rollback),
             incident=rollback.incident_id,
             service=rollback.service.slug,
+            service_name=rollback.service.name,
             environment=rollback.environment.name,
             target=RollbackDeployment.model_validate(rollback.target),
             html_url=settings.BASE_URL + rollback.get_absolute_url(),

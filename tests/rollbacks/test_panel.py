@@ -1,0 +1,69 @@
+"""The rollback panel on the incident page: access, query counts and where its forms return to."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.template import RequestContext, Template
+
+from apps.accounts.models import Person
+from apps.deployments.models import Service
+from apps.rollbacks.engine import worker
+from apps.rollbacks.models import Rollback
+from tests.accounts.conftest import sign_in
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+
+MAX_FRAGMENT_QUERIES = 30  # including authentication
+
+
+def render_panel(person: Person, rollback: Rollback) -> str:
+    request = sign_in(person).get("/profile/").wsgi_request
+    template = Template("{% load rollback_panel %}{% rollback_panel rollback %}")
+    return template.render(RequestContext(request, {"rollback": rollback}))
+
+
+def test_panel_depends_on_the_viewer(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    Service.objects.update(name="Client portal")
+    worker.write_heartbeat()
+    panel = render_panel(scenario.ava, rollback)
+    assert "Approve rollback of Client portal production" in panel
+    assert f'name="next" value="{scenario.incident.get_absolute_url()}"' in panel
+
+    requester_panel = render_panel(scenario.rae, rollback)
+    assert "data-approve" not in requester_panel
+    assert requester_panel.count(">Withdraw request<") == 2, "the dialog confirms with the verb that opened it"
+    assert not render_panel(scenario.mallory, rollback).strip()
+
+
+def test_forms_return_only_to_local_pages(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    browser = sign_in(scenario.ava)
+    page_url = rollback.get_absolute_url()
+    incident_url = scenario.incident.get_absolute_url()
+    vote = {"plan_hash": rollback.plan_hash, "confirm": "portal"}
+    assert browser.post(f"{page_url}approval/", {**vote, "next": incident_url}).url == incident_url
+    for next_url in ("https://other.example/", "//other.example/", "/\\other.example", "incidents:home"):
+        assert browser.post(f"{page_url}approval/", {**vote, "next": next_url}).url == page_url
+
+
+def test_panel_follows_a_run_with_bounded_queries(scenario: Scenario, django_assert_max_num_queries: Any) -> None:
+    rollback = scenario.propose()
+    browser = sign_in(scenario.rae)
+    page_url = rollback.get_absolute_url()
+
+    def reload_panel() -> str:
+        with django_assert_max_num_queries(MAX_FRAGMENT_QUERIES):
+            return browser.get(f"{page_url}actions/?embedded=1").text
+
+    assert "data-ballot" in reload_panel()
+    scenario.approve(rollback)
+    assert "Pause" in reload_panel()
+    scenario.run(rollback)
+    assert "data-result" in reload_panel()
+
+    page = browser.get(page_url)
+    assert page.context["steps"][2]["result"].startswith("Deleted ")
+    assert 'role="log"' not in page.text
+    assert browser.get(f"{page_url}log/?step=2").text.count('role="log"') == 1
+    assert browser.get(f"{page_url}log/?step=x").text.count('role="log"') > 1

@@ -1,0 +1,161 @@
+"""What the rollback page and its panel show on the first screen, and that both can be used in place."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from playwright.sync_api import Locator, Page, expect
+
+from apps.accounts.models import Person
+from apps.deployments.models import Service
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
+from tests.accounts.browser import localhost_site, open_page
+from tests.accounts.conftest import sign_in
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.faulty_runs import publish_playbook, run_into_fault
+from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.stories.cast import list_accessibility_issues
+
+pytestmark = pytest.mark.slow
+
+MAX_FINISHED_HEIGHT_PX = 3000
+LOSSES = "losses: [New share links will stop working and must be resent., Cached share links will be deleted.]"
+APPROVE = "Approve rollback of Portal production"
+
+
+@pytest.fixture
+def page(scenario: Scenario, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Page]:
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
+    monkeypatch.setattr("apps.rollbacks.views.run_page.count_live_workers", lambda: 1)
+    monkeypatch.setattr("apps.rollbacks.views.pages.count_live_workers", lambda: 1)
+    Service.objects.update(name="Portal")
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        page.set_viewport_size(DESKTOP_SCREEN)
+        # These tests trigger reloads themselves. Without a stream, the page cannot go stale on a slow machine.
+        page.add_init_script("addEventListener('portal:live', (event) => event.stopPropagation(), true)")
+        page.route("**/stream/*", lambda route: route.fulfill(status=204))
+        yield page
+
+
+def open_as(page: Page, person: Person, path: str) -> None:
+    for name, cookie in sign_in(person).cookies.items():
+        page.context.add_cookies([{"name": name, "value": cookie.value, "domain": "localhost", "path": "/"}])
+    page.goto(path)
+
+
+def propose_steps(scenario: Scenario, step_count: int, name: str = "Check that a project loads") -> Rollback:
+    checks = [f"  - {{name: {name} {number}, check: {{path: /api/health}}}}\n" for number in range(1, step_count)]
+    return scenario.propose(ONLY_HOSTING + "".join(checks) + LOSSES)
+
+
+def get_button(page: Page, name: str) -> Locator:
+    return page.get_by_role("button", name=name)
+
+
+def reload_panel(page: Page) -> None:
+    """Reload the panel as a frame of the stream would, and wait until it has been updated."""
+    panel = page.locator("[id^=panel-]")
+    panel.evaluate("(panel) => panel.toggleAttribute('data-outdated')")
+    page.locator("body").dispatch_event("portal:changed")
+    expect(page.locator("[data-outdated]")).to_have_count(0)
+
+
+def assert_accessible(page: Page) -> None:
+    for color_scheme in ("dark", "light"):
+        page.emulate_media(color_scheme=color_scheme)
+        assert not list_accessibility_issues(page)
+
+
+def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, page: Page) -> None:
+    rollback = propose_steps(scenario, 10)
+    open_as(page, scenario.ava, rollback.get_absolute_url())
+    losses = page.get_by_role("checkbox", name=re.compile("^I accept"))
+    controls = [losses.first, losses.last, get_button(page, APPROVE), get_button(page, "Reject")]
+    assert_first_screen(page, *controls, max_words=230)
+    assert_accessible(page)
+    expect(get_button(page, "Remind")).to_have_text(["Remind Cleo"])
+    get_button(page, APPROVE).click()
+    expect(losses.first).to_be_focused()
+
+    page.set_viewport_size(PHONE_SCREEN)
+    assert_first_screen(page, page.locator("#rb-error-rate"), get_button(page, "Review and approve"), max_words=110)
+    get_button(page, "Review and approve").click()
+    losses.first.check()
+    losses.last.check()
+    page.get_by_label("Type the service name").fill("portal")
+    reload_panel(page)
+    sheet = page.get_by_role("dialog", name="Roll back Portal production to v2.30.4?", exact=True)
+    assert_first_screen(page, *controls, sheet.get_by_text("Rae"), sheet.locator("count-down"), max_words=80)
+    assert_accessible(page)
+    get_button(page, APPROVE).click()
+    expect(get_button(page, "Withdraw approval")).to_be_visible()
+
+
+def test_replaced_plan_cannot_be_approved_until_it_is_reviewed(scenario: Scenario, page: Page) -> None:
+    rollback = propose_steps(scenario, 2)
+    open_as(page, scenario.ava, rollback.get_absolute_url())
+    scenario.bad.losses = ["Drafts are lost"]
+    scenario.bad.save()
+    proposals.replan(rollback, *proposals.prepare_replan(rollback, by=scenario.rae))
+    for _ in range(2):
+        reload_panel(page)
+        expect(get_button(page, APPROVE)).to_have_count(0)
+    page.get_by_role("link", name="Review new plan").click()
+    expect(get_button(page, APPROVE)).to_be_visible()
+
+
+def test_running_and_finished_run_fit_their_budgets(scenario: Scenario, page: Page) -> None:
+    rollback = scenario.approve(propose_steps(scenario, 10))
+    scenario.outside.update_settings("vercel", propagation_seconds=20)
+    scenario.run(rollback, until=lambda run: run.attempts.exists())
+    open_as(page, scenario.rae, rollback.get_absolute_url())
+    facts = [page.locator(selector) for selector in ("[data-live-release]", "progress", "figure", "[data-step='10']")]
+    assert_first_screen(page, *facts, get_button(page, "Pause"), get_button(page, "Cancel rollback"), max_words=200)
+    expect(page.locator("[data-live-release]")).to_have_text("Unconfirmed")
+    assert_accessible(page)
+    get_button(page, "Cancel rollback").click()
+    page.get_by_label("Reason").fill("Fixing forward")
+    reload_panel(page)
+    expect(page.get_by_role("textbox", name="Reason")).to_have_value("Fixing forward")
+
+    scenario.run(rollback)
+    page.reload()
+    result = page.locator("[data-result]")
+    expect(result).to_contain_text("No current error rate data")
+    assert_first_screen(page, result, max_words=200)
+    page.set_viewport_size(PHONE_SCREEN)
+    assert_first_screen(page, result, page.get_by_role("link", name="Post update"), max_words=110)
+    assert page.evaluate("document.documentElement.scrollHeight") <= MAX_FINISHED_HEIGHT_PX
+    expect(page.locator("[role=log]")).to_have_count(0)
+    page.locator("[data-step='1'] summary").click()
+    page.locator("[data-step='2']").scroll_into_view_if_needed()
+    expect(page.get_by_role("log")).to_contain_text("POST")
+    assert_accessible(page)
+
+
+@pytest.mark.parametrize(("step_class", "action"), [("A", "Retry step 2"), ("D", "Check .* again")])
+def test_stopped_run_shows_cause_and_next_action(scenario: Scenario, page: Page, step_class: str, action: str) -> None:
+    rollback = run_into_fault(scenario, publish_playbook(scenario, step_class), step_class, "500", max_attempts=2)
+    open_as(page, scenario.rae, rollback.get_absolute_url())
+    outcome = page.locator("[data-failure]")
+    next_action = outcome.get_by_text(re.compile(action))
+    assert_first_screen(page, outcome, next_action, max_words=200)
+    assert_accessible(page)
+    page.set_viewport_size(PHONE_SCREEN)
+    assert_first_screen(page, outcome, next_action, max_words=110)
+    page.get_by_role("link", name="Other options").click()
+    assert_usable_on_every_screen(page, page.get_by_role("radio", name="Cancel rollback"))
+
+
+def test_long_names_and_many_steps_leave_the_actions_reachable(scenario: Scenario, page: Page) -> None:
+    max_length = Service._meta.get_field("name").max_length
+    rollback = propose_steps(scenario, 60, name="W" * 110)
+    Service.objects.update(name="W" * max_length)
+    open_as(page, scenario.ava, rollback.get_absolute_url())
+    assert_usable_on_every_screen(page, page.get_by_role("button", name=re.compile("^Approve")))
+    open_as(page, scenario.rae, scenario.approve(rollback).get_absolute_url())
+    assert_usable_on_every_screen(page, get_button(page, "Cancel rollback"))
