@@ -9,7 +9,6 @@ from django.db.models import Q
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 
 RESTRICTED_TITLE = "Restricted incident"
 
@@ -28,15 +27,6 @@ def get_label(incident: Incident, visibility: Visibility) -> IncidentLabel:
     if visibility.includes(get_scope(incident)):
         return IncidentLabel(incident.reference, incident.title, incident.get_absolute_url())
     return IncidentLabel(incident.reference, RESTRICTED_TITLE, "")
-
-
-def build_run_header_context(incident: Incident, visibility: Visibility) -> dict[str, object]:
-    """Like `build_header_context`, without the title and links of an incident that the viewer cannot open."""
-    label = get_label(incident, visibility)
-    context = build_header_context(incident) | {"title": label.title}
-    if not label.url:
-        context |= {"incident_url": "", "timeline_url": "", "status_url": ""}
-    return context
 
 
 def restrict_title_match(condition: Q, visibility: Visibility) -> Q:

@@ -93,23 +93,6 @@ def get_status_page_labels() -> ModuleType:
     return status_labels
 
 
-@register.simple_tag
-def vote_mark(state: object) -> marks.Mark:
-    """Return a vote's mark, for its label and tone at the end of a row."""
-    return marks.get_mark(state, "vote")
-
-
-@register.simple_tag
-def step_label(state: object, label: str = "") -> SafeString:
-    """Render only the label of a step's state. Its icon is at the start of the row."""
-    state_mark = marks.get_mark(state, "step")
-    return format_html(
-        '<span class="mark" data-tone="{}"><span class="mark-word" aria-hidden="true">{}</span></span>',
-        state_mark.tone,
-        label or state_mark.label,
-    )
-
-
 @register.inclusion_tag("parts/_progress_indicators.html")
 def progress_indicators(indicators: Iterable[object]) -> dict[str, object]:
     """Render the three joined status indicators: requested, accepted and serving."""

@@ -81,7 +81,8 @@ def test_failed_run_reports_data_loss_of_executed_step(scenario: Scenario) -> No
     assert list_data_losses(scenario.incident) == [
         loss for loss in run.approval_request.losses if loss != "Recent orders"
     ]
-    assert (logged_loss(run), loss_metric(scenario)) == ("; ".join(list_data_losses(scenario.incident)), (1, 1))
+    assert logged_loss(run).rstrip(".") == ". ".join(loss.rstrip(".") for loss in list_data_losses(scenario.incident))
+    assert loss_metric(scenario) == (1, 1)
 
 
 def test_most_serious_data_loss_is_listed_first(scenario: Scenario) -> None:

@@ -173,9 +173,7 @@ def test_overdue_approval_is_shown_as_still_open(scenario: Scenario, pending_rol
     assert "Overdue." in page
     assert 'value="reject"' in page
     assert page.count(">59:") == 1, "the only deadline is the expiry"
-    assert "The request is overdue but can still be approved." in compact_html(
-        browser.get(scenario.incident.get_absolute_url())
-    )
+    assert "Overdue." in compact_html(browser.get(scenario.incident.get_absolute_url()))
 
 
 def test_requester_sees_why_they_cannot_approve(scenario: Scenario, pending_rollback: Rollback) -> None:

@@ -51,7 +51,7 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     assert f"I accept: </span>{LOSS}" in page
     assert "Reject" not in page
     incident_page = browser.get(no_approval_scenario.incident.get_absolute_url()).content.decode()
-    assert "Ready to start" in incident_page
+    assert "Start rollback of portal production" in incident_page
 
     # An old session must reauthenticate, and the form's values are kept.
     expire_recent_sign_in(browser)

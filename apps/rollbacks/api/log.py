@@ -17,6 +17,7 @@ from apps.approvals.models import Vote
 from apps.incidents.labels import get_label
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.models import Rollback, RollbackQuerySet
+from apps.rollbacks.planning.formatting import as_sentence
 
 LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
@@ -91,9 +92,14 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
     row.environment = ", ".join(environments)
     row.method = f"{group.reference} {group.title} ({group.get_state_display().lower()})"
     if losses:
-        row.data_loss = "; ".join(losses)
+        row.data_loss = _join_losses(losses)
     row.approved_by = ", ".join(dict.fromkeys(approver_names))  # each name once
     return row
+
+
+def _join_losses(losses: list[str]) -> str:
+    """Return a single loss as it is, and several as one sentence each."""
+    return losses[0] if len(losses) == 1 else " ".join(map(as_sentence, losses))
 
 
 def _serialize_run_row(rollback: Any) -> RollbackLogRow:
@@ -107,7 +113,7 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
 
     viewer_visibility = parse_visibility_key(rollback.viewer_key)
     incident_label = get_label(rollback.incident, viewer_visibility)  # redacted if the viewer may not see it
-    data_loss = "; ".join(get_losses(rollback))
+    data_loss = _join_losses(get_losses(rollback))
     if not data_loss:
         predicted_losses = rollback.approval_request.losses
         data_loss = "none" if predicted_losses else "none declared"
