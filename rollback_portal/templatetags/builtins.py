@@ -1,6 +1,5 @@
 """The portal's tag library, a builtin in every template. Documented in docs/architecture/frontend.md."""
 
-from collections.abc import Iterable
 from types import ModuleType
 
 from django import template
@@ -16,7 +15,7 @@ from apps.communications import status_labels
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
 from rollback_portal.distribution import format_command
-from rollback_portal.templatetags import assets, bars, charts, column_charts, formatting, marks, times
+from rollback_portal.templatetags import assets, charts, column_charts, formatting, marks, times
 
 register = template.Library()
 
@@ -32,10 +31,6 @@ register.simple_tag(marks.person_label, name="person_label")
 register.simple_tag(times.render_timestamp, name="timestamp")
 register.simple_tag(times.countdown, name="countdown")
 register.simple_tag(times.elapsed, name="elapsed")
-register.simple_tag(bars.time_bar, name="time_bar")
-register.simple_tag(bars.clock_bar, name="clock_bar")
-register.simple_tag(bars.recovery_rail, name="recovery_rail")
-register.simple_tag(bars.impact_bar, name="impact_bar")
 register.simple_tag(charts.error_chart, name="error_chart")
 register.simple_tag(charts.sparkline, name="sparkline")
 register.simple_tag(column_charts.bar_chart, name="bar_chart")
@@ -45,7 +40,6 @@ register.simple_tag(format_command, name="cli_command")
 register.filter("attributes", flatatt)
 register.filter("duration", formatting.duration)
 register.filter("tel_url", phones.to_tel_url)
-register.filter("clock_left", times.clock_left)
 register.filter("short_hash", formatting.short_hash)
 register.filter("visible", formatting.visible)
 register.filter("inline_code", formatting.inline_code)
@@ -91,12 +85,6 @@ def time_zone_label() -> str:
 def get_status_page_labels() -> ModuleType:
     """Return the status page labels module: `{% status_labels as labels %}`, then `{{ labels.UPDATE_OVERDUE }}`."""
     return status_labels
-
-
-@register.inclusion_tag("parts/_progress_indicators.html")
-def progress_indicators(indicators: Iterable[object]) -> dict[str, object]:
-    """Render the three joined status indicators: requested, accepted and serving."""
-    return {"indicators": indicators}
 
 
 @register.inclusion_tag("parts/_field.html")

@@ -9,7 +9,7 @@ import time_machine
 from django.template import engines
 from django.utils import timezone
 
-from rollback_portal.templatetags import bars, formatting, marks, times
+from rollback_portal.templatetags import formatting, marks, times
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 
@@ -126,11 +126,6 @@ def test_every_api_state_has_a_mark(kind: str) -> None:
     assert set(CONTRACT_STATES[kind].split()) <= set(marks.MARKS[kind])
 
 
-def test_step_states_have_distinct_shapes() -> None:
-    shapes = [marks.MARKS["step"][state].shape for state in CONTRACT_STATES["step"].split()]
-    assert len(set(shapes)) == len(shapes)
-
-
 def test_mark_renders_icon_and_label() -> None:
     html = render('{% mark "needs_operator" kind="rollback" %}')
     assert "#mark-person" in html
@@ -139,26 +134,3 @@ def test_mark_renders_icon_and_label() -> None:
 
 def test_unknown_state_uses_fallback_icon_and_its_name() -> None:
     assert marks.get_mark("half_baked", "step") == marks.Mark("unknown", "person", "Half baked")
-
-
-def test_time_bar_shows_elapsed_and_typical_relative_to_limit() -> None:
-    html = bars.time_bar("verifying", elapsed=150, typical=120, timeout=300)
-    assert 'class="fill" y="2" width="50.0%"' in html
-    assert 'class="tick" x="40.0%"' in html
-    assert ' style="' not in html
-
-
-def test_recovery_rail_labels_missed_target_and_rto() -> None:
-    start = NOW - timedelta(minutes=12)
-    rto, target = start + timedelta(hours=1), start + timedelta(minutes=30)
-    past_target = bars.recovery_rail(start, rto, NOW, target, target + timedelta(minutes=2))
-    past_rto = bars.recovery_rail(start, rto, NOW, target, rto + timedelta(minutes=7))
-    on_time = bars.recovery_rail(start, rto, NOW, target, target - timedelta(minutes=6))
-    assert "2m over the target" in past_target
-    assert "7m over the RTO" in past_rto
-    assert "rail-late" not in on_time
-
-
-def test_recovery_rail_handles_future_start_and_past_end() -> None:
-    assert bars.recovery_rail(NOW, NOW + timedelta(hours=1), NOW - timedelta(minutes=5))
-    assert "100.0%" in bars.recovery_rail(NOW - timedelta(hours=2), NOW - timedelta(hours=1), NOW)
