@@ -76,7 +76,7 @@ INSIGHT_PAGES = (
 SETTINGS_PAGES = (
     MenuItem("Getting started", "/start/", ADMINISTER, group="Organisation"),
     MenuItem("Severities and clients", "/incidents/settings/", group="Organisation"),
-    MenuItem("Audit log", "/audit/", group="Organisation", is_organisation_wide=True),
+    MenuItem("Audit log", "/audit/", SEE, group="Organisation", is_organisation_wide=True),
     MenuItem("Users", "/people/", group="Access", keywords="invitations"),
     MenuItem("Roles", "/people/roles/", group="Access", keywords="permissions"),
     MenuItem("Groups", "/people/groups/", ADMINISTER, group="Access", keywords="sso"),

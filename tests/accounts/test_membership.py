@@ -38,9 +38,7 @@ def invited(ada: Person, kim: Person) -> Person:
 
 
 def get_active_org_name(client: Client) -> str:
-    match = re.search(r'<span class="organisation">([^<]+)', client.get("/").content.decode())
-    assert match
-    return match[1]
+    return client.get("/").context["organisation"].name
 
 
 def test_existing_user_joins_only_after_accepting(kim: Person, invited: Person) -> None:

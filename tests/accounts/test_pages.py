@@ -11,9 +11,11 @@ import pytest
 from django.core import mail
 from django.test import Client
 
-from apps.accounts.models import Organisation, Person, Role, Token
+from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.accounts.roles.changes import create_role
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from tests.accounts.conftest import sign_in
@@ -237,9 +239,9 @@ def test_all_menu_pages_load_and_stakeholder_sees_only_status(ada: Person, sam: 
 
 @pytest.mark.parametrize("role_slug", ["admin", "reliability-partner", "contractor"])
 def test_settings_menu_matches_page_titles_and_permissions(team: Organisation, role_slug: str) -> None:
-    contractor = Role.objects.create(organisation=team, slug="contractor", name="Contractor", permission_codes=[])
-    grant(contractor, SEE, SEE_INTERNAL, service=ServiceFactory(organisation=team))
+    contractor = create_role(team, by=SYSTEM, name="Contractor", duties="", permission_codes=[])
     viewer = PersonFactory(organisation=team, roles=[role_slug])
+    grant(contractor, SEE, SEE_INTERNAL, service=ServiceFactory(organisation=team))
     browser = sign_in(viewer)
     allowed_pages = list_allowed_pages(viewer)
     assert allowed_pages

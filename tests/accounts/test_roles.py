@@ -283,7 +283,7 @@ def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, pr
     assert role.grants.get().permission_codes == ["operate"]
     assert [substitute.person for substitute in role.substitutes.all()] == [rae]
     page = compact_html(browser.get("/people/roles/shop-crew/"))
-    assert "Additional permissions in Shop (all environments)" in page
+    assert "<dt>Shop (all environments)</dt>" in page
     assert browser.post("/people/roles/shop-crew/grants/", {"scope": "service:x"}).status_code == 422
 
 

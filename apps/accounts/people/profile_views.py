@@ -33,7 +33,7 @@ def show_profile(request: Request) -> HttpResponse:
 @require_POST
 def update_details(request: Request) -> HttpResponse:
     """Change the name and time zone."""
-    form = DetailsForm(request.POST)
+    form = DetailsForm(request.POST, auto_id="profile_%s")
     if form.is_valid():
         with capture_form_errors(form):
             lifecycle.change_details(request.person, by=request.person, **form.cleaned_data)
@@ -93,7 +93,7 @@ def switch_organisation(request: Request) -> HttpResponse:
 def _render_profile(request: Request, *, status: int = 200, **extra_context: object) -> HttpResponse:
     person = request.person
     zone = person.user.time_zone if person.user else ""
-    details_form = DetailsForm(initial={"name": person.name, "time_zone": zone})
+    details_form = DetailsForm(initial={"name": person.name, "time_zone": zone}, auto_id="profile_%s")
     context = {
         "details_form": details_form,
         "token_form": TokenForm(),
