@@ -15,11 +15,12 @@ from apps.detection.correlation import Signal
 from apps.detection.detections import lock_environment, match_incident
 from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
 from apps.incidents import lifecycle, release_evidence, scope
-from apps.incidents.models import Incident, IncidentQuerySet, Severity
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.scope_changes import mark_affected_again
 from apps.playbooks.library import get_definition
 from apps.rollbacks import proposals
+from apps.rollbacks.declaration import get_default_severity
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
@@ -91,7 +92,7 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
 def _open_incident(failure: VerificationFailure, environment: Environment, by: Person) -> Incident:
     """Return the matching open incident, or declare one. Blame the failed deployment if nothing is suspected."""
     lock_environment(environment)
-    severity = Severity.P1 if environment.is_production else Severity.P3
+    severity = get_default_severity(environment)
     signal = Signal(severity, started_at=environment.live_since, release_id=failure.deployment.pk)
     open_incidents = _filter_open_incidents(by, environment)
     incident = match_incident(open_incidents, environment, signal)

@@ -18,6 +18,7 @@ from apps.accounts.visibility import Visibility, get_internal_visibility, get_vi
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
@@ -63,6 +64,7 @@ def declare(
     components: Sequence[ServiceComponent] = (),
     component_impacts: Mapping[UUID, str] | None = None,
     clients: Sequence[Client] = (),
+    incident_id: UUID | None = None,
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
@@ -70,6 +72,7 @@ def declare(
     - `resolved_at` records a past incident: it is created resolved, and no one is notified.
     - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
+    - `incident_id` is the ID by which a rollback plan already refers to the incident.
 
     Raises `ForbiddenError` or `InvalidInputError`.
     """
@@ -82,6 +85,7 @@ def declare(
     resolved_at = incident_fields.clean_resolved_at(resolved_at) if resolved_at else None
     incident_fields.validate_period(started_at, resolved_at)
     incident = Incident.objects.create(
+        id=incident_id or new_id(),
         organisation=organisation,
         number=_allocate_number(organisation),
         title=incident_fields.clean_title(title),
@@ -453,6 +457,11 @@ def _lock_active(incident: Incident) -> Incident:
 def _allocate_number(organisation: Organisation) -> int:
     """Return the next incident number. A transaction-level advisory lock prevents duplicates and gaps."""
     advisory_lock(f"incident-number:{organisation.pk}")
+    return get_next_number(organisation)
+
+
+def get_next_number(organisation: Organisation) -> int:
+    """Return the number that the next incident will get, without reserving it."""
     numbers = Incident.objects.filter(organisation=organisation).order_by("-number").values_list("number", flat=True)
     return (numbers.first() or 0) + 1
 

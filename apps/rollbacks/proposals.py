@@ -102,7 +102,7 @@ def prepare(
         automatic=automatic,
         is_unattended_drill=is_unattended_drill,
     )
-    draft = _require_approvable(proposal_input, build_plan(proposal_input))
+    draft = require_approvable(proposal_input, build_plan(proposal_input))
     return PreparedProposal(proposal_input, draft)
 
 
@@ -160,7 +160,7 @@ def build_input(
     )
 
 
-def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
+def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
     """Return the draft, or raise `ApplicationError` if no one could approve it.
 
     If only the start lacks approvers and an emergency override (break-glass) is allowed, add a warning instead.

@@ -132,6 +132,17 @@ MARKS: dict[str, dict[str, Mark]] = {
         "unusable": Mark("failed", "danger", "Unavailable"),
         "unknown": Mark("unknown", "warning", "Not checked yet"),
     },
+    "target_status": {
+        "verified": Mark("done", "success", "Verified"),
+        "marked_good": Mark("done", "success", "Marked as good"),
+        "unverified": Mark("warning", "warning", "Unverified"),
+        "no_evidence": Mark("none", "neutral", "Not known good"),
+        "verification_failed": Mark("failed", "danger", "Failed verification"),
+        "incident_cause": Mark("failed", "danger", "Caused an incident"),
+        "rolled_back": Mark("failed", "danger", "Rolled back"),
+        "known_bad": Mark("failed", "danger", "Known bad"),
+        "unconfirmed": Mark("unknown", "unknown", "Unconfirmed"),
+    },
     "release": {
         "live": Mark("done", "success", "Live"),
         "still_live": Mark("warning", "warning", "Still live"),

@@ -15,6 +15,10 @@
     if (menu.contains(document.activeElement)) menu.querySelector("summary").focus();
     menu.open = false;
   });
+  // Arrow keys also fire "click" on a radio button, but without a click count.
+  document.addEventListener("click", ({ target, detail: clickCount }) => {
+    if (clickCount) target.closest("[data-close-on-select] .menu-item")?.closest("details").removeAttribute("open");
+  });
   // Not every browser opens a <details> element when a link points to its content.
   const openLinkedMenu = () => document.getElementById(location.hash.slice(1))?.closest("details.dropdown")?.setAttribute("open", "");
   addEventListener("hashchange", openLinkedMenu);

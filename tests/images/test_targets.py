@@ -98,7 +98,11 @@ def test_reason_overrides_a_missing_image_and_approvers_are_warned(shop, release
     registry.delete(repository, previous)
     shop.run_next_checks()
     incident_id = shop.declare_incident()
-    assert 'name="reason"' in shop.get_page(f"/rollbacks/new/?incident={incident_id}&playbook=instant-rollback")
+    form_url = f"/rollbacks/new/?incident={incident_id}&playbook=instant-rollback"
+    target_id = re.search(
+        r'name="target" value="([^"]+)"[^>]*>\s*<span class="version">1.0.0', shop.get_page(form_url)
+    )[1]
+    assert 'name="reason"' in shop.get_page(f"{form_url}&target={target_id}")
     response = shop.propose(incident_id, target="1.0.0", reason="Cached on every node")
     assert response.status_code == 201, response.text
     page = sign_in(shop.approver).get(f"/rollbacks/{response.json()['id']}/").text

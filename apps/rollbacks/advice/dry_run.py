@@ -79,6 +79,10 @@ class DryRun:
         return [issue for issue in self.issues if issue.level is IssueLevel.BLOCKER]
 
     @property
+    def risks(self) -> Sequence[str]:
+        return self.plan.get("risks", ()) if self.plan else ()
+
+    @property
     def has_unknowns(self) -> bool:
         """Whether something could not be determined, so that there may be more blockers."""
         return any(issue.level is IssueLevel.UNKNOWN for issue in self.issues)

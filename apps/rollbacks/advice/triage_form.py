@@ -111,27 +111,6 @@ class TriageForm(forms.Form):
         """Each answer as (name, value), for passing on to another request."""
         return [(bound_field.name, str(bound_field.value() or UNKNOWN)) for bound_field in self]
 
-    @property
-    def summary(self) -> str:
-        """The answers in one line, such as "Errors · more than 50% · no ETA for a fix · no workaround"."""
-        selected = dict(self.selected_values)
-        symptom = selected["wrong"]  # the answer to "What is wrong?"
-        symptom_text = SYMPTOM_LABELS[Symptom(symptom)] if symptom in list(Symptom) else "Unspecified symptom"
-
-        percent = selected["percent"]
-        percent_labels = dict(self.fields["percent"].choices)  # type: ignore[attr-defined]
-        users_text = "affected users unknown"
-        if percent != UNKNOWN and percent in percent_labels:
-            users_text = percent_labels[percent].lower()
-
-        fix_text = "no ETA for a fix"
-        if selected["fix"].isdecimal():
-            fix_seconds = int(selected["fix"]) * 60
-            fix_text = f"fix within {format_duration(fix_seconds)}"
-
-        workaround_text = "workaround available" if selected["workaround"] else "no workaround"
-        return f"{symptom_text} · {users_text} · {fix_text} · {workaround_text}"
-
 
 def get_declaration_context(person: Person, params: Mapping[str, Any]) -> dict[str, object]:
     """Return the triage form and the suggested severity for the page on which an incident is declared.

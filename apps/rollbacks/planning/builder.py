@@ -69,6 +69,7 @@ class ProposalInput:
     - `runs_custom_reads`: see `ReadPolicy`.
     - `reason`: justifies choosing a target that was rolled back or is known bad.
     - `is_unattended_drill`: the run undoes its changes, so the plan has only the steps that `DrillSteps` selects.
+    - `read_timeout_seconds`: planning raises `TimeoutError` if reading the providers' state takes longer.
     """
 
     incident: Incident
@@ -85,6 +86,7 @@ class ProposalInput:
     reason: str = ""
     runs_custom_reads: bool = True
     is_unattended_drill: bool = False
+    read_timeout_seconds: float | None = None
 
     @property
     def read_policy(self) -> ReadPolicy:
@@ -222,7 +224,7 @@ def _check_providers(
     read_policy.authorise_readings(readings)
     # The preconditions run in the background during this block, and their findings are filled in when it ends.
     with evaluate_preconditions(checked_steps, read_policy) as precondition_findings:
-        observation_findings = observe_all(readings)
+        observation_findings = observe_all(readings, proposal_input.read_timeout_seconds)
     _require_feasible(readings)
     observation_findings += _list_message_warnings(readings)
     if proposal_input.revision.playbook.file_deleted_at:

@@ -74,13 +74,17 @@ def is_access_failure(cause: ErrorCause | None) -> bool:
     return cause is not None and cause.category is not ErrorCategory.REJECTED
 
 
-def observe_all(readings: Sequence[PartReading]) -> list[Finding]:
+def observe_all(readings: Sequence[PartReading], timeout_seconds: float | None = None) -> list[Finding]:
     """Read the provider state of every item that the steps change, concurrently, and return the findings.
 
-    An item that cannot be read yields a warning, and is read again when its step starts.
+    An item that cannot be read yields a warning, and is read again when its step starts. Raises `TimeoutError`,
+    and abandons the reads, after `timeout_seconds`.
     """
-    with ThreadPoolExecutor(MAX_CONCURRENT_READS, thread_name_prefix="planning") as pool:
-        list(pool.map(_read_part, readings))
+    pool = ThreadPoolExecutor(MAX_CONCURRENT_READS, thread_name_prefix="planning")
+    try:
+        list(pool.map(_read_part, readings, timeout=timeout_seconds))
+    finally:
+        pool.shutdown(wait=timeout_seconds is None)
     return [finding for reading in readings for finding in reading.findings]
 
 

@@ -17,7 +17,6 @@ from apps.accounts.requests import Request
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.playbooks.library import get_decision_matrix
@@ -33,16 +32,15 @@ from apps.rollbacks.views.forms import StrategyForm
 
 @require_GET
 def advice_page(request: Request, incident: UUID) -> HttpResponse:
-    """The triage form and the resulting advice, as a standalone page."""
+    """The triage form and the resulting advice."""
     visible_incident = get_internal_incident(request, incident)
     context = _build_context(request, visible_incident)
-    context.update(strip=build_header_context(visible_incident), is_standalone=True)
     return render(request, "rollbacks/advice.html", context)
 
 
 @require_GET
 def advice_fragment(request: Request, incident: UUID) -> HttpResponse:
-    """The advice as a fragment of the incident page, reloaded after each answer."""
+    """The advice as a fragment, reloaded after each answer."""
     return render(request, "rollbacks/_advice.html", _build_context(request, get_internal_incident(request, incident)))
 
 
@@ -92,7 +90,6 @@ def _build_context(request: Request, incident: Incident) -> dict[str, object]:
         "incident_advice": assess_incident(focused_incident, form.answers),
         "may_propose": may_propose(request.person, selection.environment),
         "may_lead": may_lead(request.person, incident),
-        "is_standalone": request.GET.get("own") == "1",  # the advice is on a page of its own
     }
 
 

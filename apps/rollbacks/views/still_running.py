@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from urllib.parse import urlencode
 from uuid import UUID
 
 from django.db.models import Q
@@ -32,7 +31,7 @@ from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
 def roll_back_environment(request: Request, environment: UUID) -> HttpResponse:
     """Start rolling back an environment that still runs a release which was rolled back elsewhere.
 
-    Redirects to its unfinished run, else to a proposal in an open incident, else to the form for declaring one.
+    Redirects to its unfinished run, else to the proposal form.
     """
     environments = still_running.annotate_rollback_origin(Environment.objects.visible_to(request.person))
     selected = get_object_or_404(environments.select_related("service", "live"), pk=environment)
@@ -47,7 +46,7 @@ def roll_back_environment(request: Request, environment: UUID) -> HttpResponse:
     origin = still_running.get_rollback_origin(selected, get_internal_visibility(request.person))
     if incident := _find_incident(selected, origin, request.person):
         return redirect(f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={selected.pk}")
-    return redirect(f"{reverse('incidents:new')}?{urlencode(_get_declaration_values(selected, origin))}")
+    return redirect(f"{reverse('rollbacks:new')}?environment={selected.pk}")
 
 
 @require_GET
@@ -117,16 +116,3 @@ def _find_origin_run(origin: RollbackOrigin) -> Rollback | None:
     """Return the latest rollback to the origin's target that got as far as calling a provider, or None."""
     runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
     return runs.select_related("incident").order_by("-proposed_at").first()
-
-
-def _get_declaration_values(environment: Environment, origin: RollbackOrigin | None) -> dict[str, object]:
-    """Return initial values for declaring an incident about a live release that was rolled back elsewhere."""
-    if origin is None:
-        return {"environment": environment.pk}
-    # The other environment is named only if the viewer can see it.
-    location = f"in {origin.environment_name} by {origin.rolled_back_by}" if origin.environment_id else "elsewhere"
-    return {
-        "environment": environment.pk,
-        "title": f"Faulty release in {environment}",
-        "summary": f"{environment.live} is still live in {environment.name}. It was rolled back {location}.",
-    }

@@ -152,6 +152,6 @@ def test_offer_prefills_a_new_incident_once_the_original_is_resolved(regions: An
 
     path, query = follow_offer(ivo, us)
 
-    form = make_browser(ivo).get(path, query).context["form"]
-    assert (form["environment"].initial, form["title"].value()) == (us, query["title"])
-    assert "v2" in form["summary"].value()
+    submission = make_browser(ivo).get(path, query).context["submission"]
+    assert submission.declares_incident
+    assert submission.incident.environment == us

@@ -66,9 +66,8 @@ def test_proposal_form_leads_from_the_incident_to_a_staged_rollback(fleet):
     browser = sign_in(fleet.rae)
     form_url = get_next_step(browser, fleet).url
     assert form_url.startswith(NEW_URL)
-    request_count = len(fleet.outside.journal("vercel"))
     response = get_page(browser, form_url)
-    assert len(fleet.outside.journal("vercel")) == request_count
+    assert fleet.list_changed() == []
     assert [member.selected_target.deployment.version for member in response.context["form"].selected] == ["v1.1.0"] * 2
 
     response = browser.post(NEW_URL, build_form_data(fleet, response, add=fleet.us.pk))

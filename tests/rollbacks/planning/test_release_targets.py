@@ -40,7 +40,7 @@ def test_target_with_a_verdict_elsewhere_requires_a_reason(scenario: Scenario, c
     else:
         roll_back_target_in_eu(scenario)
     assert list_preselected_targets(scenario) == []
-    assert 'name="reason"' in get_form_html(scenario)
+    assert 'name="reason"' in get_form_html(scenario, target=scenario.good.pk)
     assert post_proposal(scenario).json()["code"] == "no_known_good_target"
     assert post_proposal(scenario, target="2.30.4").json()["code"] == code
     findings = post_proposal(scenario, target="2.30.4", reason="The lesser evil").json()["findings"]

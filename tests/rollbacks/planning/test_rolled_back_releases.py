@@ -96,7 +96,7 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
 def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_rollback: Scenario) -> None:
     error_response = post_proposal(after_rollback, target="v2.31.0")
     assert (error_response.status_code, error_response.json()["field"]) == (422, "reason")
-    assert 'name="reason"' in get_form_html(after_rollback)
+    assert 'name="reason"' in get_form_html(after_rollback, target=after_rollback.bad.pk)
 
     response = post_proposal(after_rollback, target="v2.31.0", reason="Only v2.30.4 has the new\nlogin")
     assert response.status_code == 201

@@ -16,9 +16,10 @@ def post_proposal(scenario: Scenario, **body: str) -> Any:
     return make_api_client(scenario.rae).post(url, payload, content_type="application/json")
 
 
-def get_form_html(scenario: Scenario, kind: str = "rollback") -> str:
-    return compact_html(sign_in(scenario.rae).get(f"/rollbacks/new/?incident={scenario.incident.pk}&kind={kind}"))
+def get_form_html(scenario: Scenario, kind: str = "rollback", target: object = "") -> str:
+    query = {"incident": scenario.incident.pk, "kind": kind, "target": target}
+    return compact_html(sign_in(scenario.rae).get("/rollbacks/new/", query))
 
 
 def list_preselected_targets(scenario: Scenario, kind: str = "rollback") -> list[str]:
-    return re.findall(r'name="target"\s+value="([^"]+)"\s+required\s+checked', get_form_html(scenario, kind))
+    return re.findall(r'name="target"\s+value="([^"]+)"\s+checked', get_form_html(scenario, kind))

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 
 from django import forms
-from django.urls import reverse
 
+from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.deployments.targets.candidates import Target, list_targets
@@ -15,6 +14,7 @@ from apps.deployments.targets.identifiers import list_unstored_releases
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.models import Playbook
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
@@ -98,33 +98,14 @@ class MemberForm(forms.Form):
             self.fields["include_unregistered"].help_text = "The hosting provider lists no others, or did not respond."
 
     def _configure_fields(self) -> None:
-        """Set the htmx attributes, add the playbook's inputs, and remove the fields that do not apply."""
-        stage_attributes = {**self.refresh_attributes, "aria-label": f"Stage of {self.environment}"}
-        self.fields["stage"].widget.attrs.update(stage_attributes)
-        # "edit" keeps this row expanded when it is rendered again.
-        detail_attributes = {**self.refresh_attributes, "hx-vals": json.dumps({"edit": self.prefix})}
-        for name in ("target", "include_unregistered", "playbook"):
-            self.fields[name].widget.attrs.update(detail_attributes)
-
+        """Add the playbook's inputs, and remove the fields that do not apply."""
+        self.fields["stage"].widget.attrs["aria-label"] = f"Stage of {self.environment}"
         for spec in self.input_specs:
             self.fields[f"input-{spec.name}"] = build_input_field(spec)
         if self.keeps_release:  # the playbook leaves the live release in place, so there is no target to select
             del self.fields["target"], self.fields["reason"]
         if self.keeps_release or "hosting" not in self.environment.connected_roles:
             del self.fields["include_unregistered"]
-
-    @property
-    def refresh_attributes(self) -> dict[str, str]:
-        """The htmx attributes of a field that re-renders this row and the presets when it changes."""
-        return {
-            "hx-post": reverse("rollbacks:new_group"),
-            "hx-vals": json.dumps({"edit": "order"}),  # any `edit` value re-renders the form instead of submitting it
-            "hx-target": f"#member-{self.prefix}",
-            "hx-select": f"#member-{self.prefix}",
-            "hx-select-oob": "#presets",
-            "hx-swap": "outerMorph",
-            "hx-sync": f"#member-{self.prefix}:replace",
-        }
 
     @property
     def selected_target(self) -> Target | None:
@@ -162,6 +143,21 @@ class MemberForm(forms.Form):
             target=self.cleaned_data.get("target"),
             inputs={spec.name: parse_input(spec, self.cleaned_data[f"input-{spec.name}"]) for spec in self.input_specs},
             reason=self.cleaned_data.get("reason", ""),
+        )
+
+    def to_preview(self, incident: Incident, requester: Person) -> ProposalPreview:
+        """Return the current selection, which need not be valid. The environment must have a playbook."""
+        assert self.selected_playbook is not None
+        assert self.selected_playbook.published is not None
+        target = self.selected_target.deployment if self.selected_target else None
+        return ProposalPreview(
+            incident=incident,
+            environment=self.environment,
+            revision=self.selected_playbook.published,
+            target=self.environment.live if self.keeps_release else target,
+            inputs={spec.name: parse_input(spec, self.values[f"input-{spec.name}"]) for spec in self.input_specs},
+            requester=requester,
+            reason=self.values.get("reason", ""),
         )
 
     def add_application_error(self, error: ApplicationError) -> None:

@@ -13,6 +13,7 @@ from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
+from apps.deployments.models import Environment
 from apps.deployments.production.live_release import SOURCE_REGISTRATION
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.rollbacks.changes import Effect, get_step_change, has_run
@@ -41,6 +42,10 @@ class MemberProgress:
 
     run: Rollback
     group: RollbackGroup
+
+    @property
+    def environment(self) -> Environment:
+        return self.run.environment
 
     @cached_property
     def plan(self) -> PlanDocument:

@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import islice
+
+from django.contrib import messages
+from django.db import transaction
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
@@ -14,20 +20,29 @@ from apps.core.forms import clean_or_raise
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_header_context
+from apps.incidents.scope import MAX_ENVIRONMENTS
+from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
+from apps.rollbacks.declaration import ConcurrentDeclarationError
 from apps.rollbacks.groups import proposals
+from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.pages import get_progress_or_404
 from apps.rollbacks.groups.views.proposal_form import (
     AddEnvironmentForm,
     EditActionForm,
     GroupProposalForm,
     Rows,
+    list_visible_environments,
     parse_ids,
     parse_rows,
 )
+from apps.rollbacks.groups.views.review import list_schema_verdicts
+from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.groups.views.viewer_context import list_remaining
-from apps.rollbacks.views.proposal import get_incident_or_404
+from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.views import proposal_origin
+from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
+from apps.rollbacks.views.proposal_summary import build_summary_context
 
 SELECTED = {"selected": "on"}
 
@@ -38,11 +53,16 @@ def new_group(request: Request) -> HttpResponse:
 
     A POST that only changes the form (applying a stage preset, adding or editing an environment) re-renders it.
     """
-    incident = get_incident_or_404(request)
-    may_in_any_scope(request.person, PROPOSE).raise_if_denied()
+    return retry_concurrent_declaration(_handle_request, request)
+
+
+def _handle_request(request: Request) -> HttpResponse:
+    person = request.person
+    incident = proposal_origin.find_incident(request)
+    may_in_any_scope(person, PROPOSE).raise_if_denied()
     # Each row holds one environment's form values, keyed by environment ID.
     rows = parse_rows(request.POST) if request.method == "POST" else _get_initial_rows(request, incident)
-    add_form = AddEnvironmentForm(request.person, request.POST or None)
+    add_form = AddEnvironmentForm(person, request.POST or None)
     edit_action = clean_or_raise(EditActionForm(request.POST))  # which editing button was pressed, if any
     is_still_editing = add_form.errors or any(edit_action.values())
     is_submitted = request.method == "POST" and not is_still_editing
@@ -51,36 +71,99 @@ def new_group(request: Request) -> HttpResponse:
     if added_environment:
         existing_values = rows.get(added_environment.pk, {})
         rows[added_environment.pk] = {**existing_values, **SELECTED}  # tick its checkbox
-        add_form = AddEnvironmentForm(request.person)  # clear the picker
+        add_form = AddEnvironmentForm(person)  # clear the picker
 
-    form = GroupProposalForm(incident, request.person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
-    if is_submitted and form.is_valid():
-        try:
-            drafts = proposals.prepare(incident, by=request.person, stages=form.get_stages())
-            group = proposals.propose(drafts)
-            return redirect(group)
-        except ApplicationError as error:
-            form.add_error(error)
+    listed = [
+        environment for environment in list_visible_environments(person, rows) if may_propose(person, environment)
+    ]
+    if not listed and incident is None:
+        return redirect("rollbacks:new")
+    selected = [environment for environment in listed if rows[environment.pk].get("selected")]
+    submission = Submission(request, selected or listed[:1], incident, proposal_origin.find_alert(request))
+    form = GroupProposalForm(submission.incident, person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
+    if not is_submitted:
+        return _render_form(submission, form, add_form)
+    submission.permission.raise_if_denied()
+    return submission.redirect_if_repeated() or _submit_proposal(submission, form, add_form)
+
+
+def _submit_proposal(submission: Submission, form: GroupProposalForm, add_form: AddEnvironmentForm) -> HttpResponse:
+    """Plan every selected environment, and store the plans if they are what the page showed."""
+    if not form.is_valid():
+        return _render_form(submission, form, add_form)
+    try:
+        drafts = proposals.prepare(submission.incident, by=submission.person, stages=form.get_stages())
+        previews = [ProposalPreview.from_draft(member.proposal_input, member.draft) for member in drafts]
+        if submission.was_reviewed(previews):
+            return redirect(_store_group(submission, drafts))
+    except ConcurrentDeclarationError:
+        raise
+    except ApplicationError as error:
+        form.add_error(error)
+        return _render_form(submission, form, add_form)
+    messages.warning(submission.request, UNREVIEWED_MESSAGE)
+    # Planning refreshes the live releases, so load the rows again.
+    rows = {member.environment.pk: member.values for member in form.members}
+    return _render_form(submission, GroupProposalForm(submission.incident, submission.person, rows), add_form, previews)
+
+
+@transaction.atomic
+def _store_group(submission: Submission, drafts: Sequence[proposals.MemberDraft]) -> RollbackGroup:
+    incident = submission.store_incident()
+    drafts = [replace(member, proposal_input=replace(member.proposal_input, incident=incident)) for member in drafts]
+    group = proposals.propose(drafts)
+    is_repeat = not group.members.filter(pk=drafts[0].proposal_input.rollback_id).exists()
+    if not is_repeat:
+        submission.store_note(incident)
+    return group
+
+
+def _render_form(
+    submission: Submission,
+    form: GroupProposalForm,
+    add_form: AddEnvironmentForm,
+    previews: Sequence[ProposalPreview] = (),
+) -> HttpResponse:
+    if not previews:
+        members = [member for member in form.selected if member.selected_playbook]
+        previews = add_plans([member.to_preview(submission.incident, submission.person) for member in members])
     context = {
-        "incident": incident,
-        "strip": build_header_context(incident),  # the incident header
+        **build_summary_context(submission, previews),
         "form": form,
         "add_form": add_form,
-        "edited_row": edit_action["edit"],
+        "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],
+        "schema_verdicts": collect(previews, lambda preview: list_schema_verdicts(preview.plan)),
     }
-    return render(request, "rollbacks/groups/new.html", context, status=422 if is_submitted else 200)
+    if len(previews) < len(form.selected):
+        context["is_loss_unknown"] = True
+    return render(submission.request, "rollbacks/groups/new.html", context, status=422 if form.error else 200)
 
 
-def _get_initial_rows(request: Request, incident: Incident) -> Rows:
-    """Return the initial form values by environment ID. Unmitigated environments and those in the URL are ticked."""
-    if "again" in request.GET:  # the ID of an earlier group to propose again
+def _get_initial_rows(request: Request, incident: Incident | None) -> Rows:
+    """Return the initial form values by environment ID. An empty row is listed, but not selected.
+
+    The environments in the URL are selected. So are the incident's unmitigated ones, unless the URL names several.
+    Other environments that run the same releases are listed.
+    """
+    if incident and "again" in request.GET:  # the ID of an earlier group to propose again
         return _get_remaining_rows(request, incident)
+    requested_ids = parse_ids(request.GET.getlist("environment"))
     rows: Rows = {}
-    for status in list_statuses(incident):
-        rows[status.environment.pk] = {} if status.is_mitigated else SELECTED  # an empty row is listed, but unticked
-    for environment_id in parse_ids(request.GET.getlist("environment")):
+    for status in list_statuses(incident) if incident else ():
+        is_selected = not status.is_mitigated and len(requested_ids) <= 1
+        rows[status.environment.pk] = SELECTED if is_selected else {}
+    for environment_id in requested_ids:
         rows[environment_id] = SELECTED
-    return rows
+
+    selected_rows = {environment_id: values for environment_id, values in rows.items() if values}
+    sources = [
+        environment.rollback_source() for environment in list_visible_environments(request.person, selected_rows)
+    ]
+    sources_by_release = {source.release_id: source for source in sources if source}
+    for source in sources_by_release.values():
+        for environment in proposal_origin.list_running(source, request.person):
+            rows.setdefault(environment.pk, {})
+    return dict(islice(rows.items(), MAX_ENVIRONMENTS))
 
 
 def _get_remaining_rows(request: Request, incident: Incident) -> Rows:

@@ -70,6 +70,7 @@ class EditActionForm(forms.Form):
     """The button that was pressed to change the form instead of submitting it, if any."""
 
     add = forms.CharField(required=False, strip=False)
+    refresh = forms.CharField(required=False, strip=False)
     preset = forms.CharField(required=False, strip=False)
     edit = forms.CharField(required=False, strip=False)  # the environment whose row is expanded
 
@@ -104,7 +105,7 @@ class GroupProposalForm:
 
         `rows` maps environment IDs to field values. `preset` names a predefined assignment of environments to stages.
         """
-        visible = _list_visible_environments(person, rows)
+        visible = list_visible_environments(person, rows)
         environments = [environment for environment in visible if may_propose(person, environment)]
         self.denied_environments = [environment for environment in visible if environment not in environments]
         self.error = ""
@@ -197,7 +198,7 @@ def _apply_preset(preset: Preset, environments: Iterable[Environment], rows: Row
     return updated_rows
 
 
-def _list_visible_environments(person: Person, rows: Rows) -> list[Environment]:
+def list_visible_environments(person: Person, rows: Rows) -> list[Environment]:
     """Return the active environments that the person can see, in the order of `rows` (keyed by environment ID)."""
     queryset = Environment.objects.visible_to(person).active().select_related("service", "live", "desired")
     environments_by_id = queryset.in_bulk(rows)

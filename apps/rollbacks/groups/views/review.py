@@ -2,64 +2,21 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any
 
 from django.db.models import prefetch_related_objects
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
-from apps.approvals.rules.slots import join_names
 from apps.playbooks.library import get_definition
 from apps.rollbacks.commits.code_changes import replaces_release
 from apps.rollbacks.groups.views.progress import MemberProgress
+from apps.rollbacks.groups.views.shared_items import SharedItem, collect
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import formatting, schema_compatibility
-from apps.rollbacks.planning.plan_types import SchemaVerdictSpec
+from apps.rollbacks.planning.plan_types import PlanDocument, SchemaVerdictSpec
 from apps.rollbacks.views.run_page import FINDING_MARKS
-
-T = TypeVar("T", covariant=True)
-MIN_MEMBERS_FOR_ALL = 4  # fewer are easier to read by name
-
-
-@dataclass(frozen=True)
-class SharedItem(Generic[T]):
-    """A value and the members that it applies to. `applies_to_all` refers to the members that were compared."""
-
-    value: T
-    members: Sequence[MemberProgress]
-    applies_to_all: bool
-
-    @property
-    def label(self) -> str:
-        """The names of its environments."""
-        if self.applies_to_all and len(self.members) >= MIN_MEMBERS_FOR_ALL:
-            return f"All {len(self.members)} environments"
-        return join_names([str(member.run.environment) for member in self.members], "and")
-
-
-def collect(
-    members: Sequence[MemberProgress],
-    list_values: Callable[[MemberProgress], Iterable[T]],
-    key: Callable[[T], Hashable] = repr,
-) -> list[SharedItem[T]]:
-    """Return each distinct value with the members that have it, in order of first appearance.
-
-    Values with the same `key` count as one. The default, `repr`, also works for unhashable values such as dicts.
-    """
-    first_values: dict[Hashable, T] = {}
-    owners: dict[Hashable, list[MemberProgress]] = defaultdict(list)
-    for member in members:
-        distinct_values = {key(value): value for value in list_values(member)}
-        for value_key, value in distinct_values.items():
-            first_values.setdefault(value_key, value)
-            owners[value_key].append(member)
-    return [
-        SharedItem(value, owners[value_key], applies_to_all=len(owners[value_key]) == len(members))
-        for value_key, value in first_values.items()
-    ]
 
 
 def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
@@ -103,7 +60,7 @@ def build_review(
         "warnings": [finding for finding in findings if finding.value["mark"] != "ok"],
         "passed_checks": [finding for finding in findings if finding.value["mark"] == "ok"],
         "destructive_previews": collect(members, lambda member: formatting.list_destructive_previews(member.plan)),
-        "schema_verdicts": collect(members, _list_schema_verdicts),
+        "schema_verdicts": collect(members, lambda member: list_schema_verdicts(member.plan)),
         "precautions": collect(members, _list_precautions),
         "plans": collect(members, lambda member: [_build_plan(member, role_labels)]),
     }
@@ -131,9 +88,9 @@ def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
     ]
 
 
-def _list_schema_verdicts(member: MemberProgress) -> list[SchemaVerdictSpec]:
+def list_schema_verdicts(plan: PlanDocument | None) -> list[SchemaVerdictSpec]:
     """Return the plan's database compatibility assessment as a list, which is empty if the schema has not changed."""
-    verdict = schema_compatibility.get_plan_verdict(member.plan)
+    verdict = schema_compatibility.get_plan_verdict(plan) if plan else None
     if not verdict:
         return []
     has_schema_changes = verdict["migrations"] or verdict.get("changes")

@@ -24,9 +24,9 @@ from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
+from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import RollbackState
@@ -134,7 +134,7 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
 def _build_coverage_context(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> dict[str, object]:
     """Return the environments that the viewer's decision covers, and each data loss and risk with where it applies."""
     members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    warnings = review.collect(members, _list_losses_and_risks)
+    warnings = collect(members, _list_losses_and_risks)
     environments_by_warning = {warning.value: warning.label for warning in warnings}
     environments = [member.run.environment for member in members]
     return {

@@ -1,0 +1,212 @@
+"""Plans a proposal without storing it, so that the proposer sees what the approvers will see.
+
+Read-only, but it calls providers, so it must run outside a transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from django.db import connection, connections
+
+from apps.accounts.models import Person
+from apps.approvals.requests.lifecycle import hash_content
+from apps.approvals.rules.evaluation import PolicyDecision
+from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.deployments.models import Deployment, Environment
+from apps.incidents import scope
+from apps.incidents.models import Incident
+from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.library import get_definition
+from apps.playbooks.models import Revision
+from apps.rollbacks import proposals
+from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
+from apps.rollbacks.planning.applicable_steps import get_reverted_changes
+from apps.rollbacks.planning.approval_rules import predict_start_policy
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, to_canonical_json
+from apps.rollbacks.planning.formatting import is_irreversible
+from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
+from apps.rollbacks.planning.read_policy import (
+    NOT_PERMITTED_MESSAGE,
+    NOT_STARTED_MESSAGE,
+    find_steps_with_custom_inputs,
+)
+from apps.rollbacks.planning.target_check import require_available_target
+from apps.timeline.isolation.row_security import clear_tenant, set_tenant
+
+READ_TIMEOUT_SECONDS = 4.0
+MAX_PREVIEWED_PLANS = 10
+SKIPPED_READ_MESSAGES = (NOT_PERMITTED_MESSAGE, NOT_STARTED_MESSAGE)
+
+
+@dataclass(frozen=True)
+class ProposalPreview:
+    """What a user has selected for one environment and, once it is planned, the result.
+
+    `blocker` is the reason for which the proposal would be refused. `target` is None if no registered release is
+    selected.
+    """
+
+    incident: Incident
+    environment: Environment
+    revision: Revision
+    target: Deployment | None
+    inputs: Mapping[str, object]
+    requester: Person
+    reason: str = ""
+    draft: PlanDraft | None = None
+    blocker: str = ""
+
+    @classmethod
+    def from_draft(cls, proposal_input: ProposalInput, draft: PlanDraft) -> ProposalPreview:
+        return cls(
+            incident=proposal_input.incident,
+            environment=proposal_input.environment,
+            revision=proposal_input.revision,
+            target=proposal_input.target,
+            inputs=proposal_input.inputs,
+            requester=proposal_input.requester,
+            draft=draft,
+        )
+
+    @property
+    def definition(self) -> Definition:
+        return get_definition(self.revision)
+
+    @property
+    def source(self) -> Deployment | None:
+        """The release that the run replaces."""
+        if self.definition.kind == "rollback" and not self.definition.keeps_release:
+            return self.environment.rollback_source(self.target)
+        return self.environment.live
+
+    @cached_property
+    def plan(self) -> PlanDocument | None:
+        return parse_plan(self.draft.canonical) if self.draft else None
+
+    @cached_property
+    def policy(self) -> PolicyDecision:
+        """Who must approve the start. Without a plan, this is a prediction."""
+        if self.draft:
+            return self.draft.policy_decision
+        incident = scope.focus_on(self.incident, self.environment)
+        reverted = get_reverted_changes(self.source, self.target)
+        return predict_start_policy(incident, self.definition, self.revision.number, self.inputs, reverted)
+
+    @property
+    def losses(self) -> Sequence[str]:
+        return self.draft.losses if self.draft else ()
+
+    @property
+    def risks(self) -> Sequence[str]:
+        return self.draft.risks if self.draft else ()
+
+    @property
+    def warnings(self) -> list[str]:
+        """The findings for approvers, except those about reads that only a preview skips."""
+        findings = self.draft.findings if self.draft else ()
+        texts = [finding["text"] for finding in findings if finding["level"] != "ok"]
+        return [text for text in texts if not text.endswith(SKIPPED_READ_MESSAGES)]
+
+    @property
+    def typical_seconds(self) -> float:
+        return sum(step["usual_seconds"] for step in self.draft.steps) if self.draft else 0
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every provider that could report a data loss was read."""
+        if self.draft is None:
+            return False
+        changing_steps = [step for step in self.draft.steps if not step.get("rendered_when_sent")]
+        for step in changing_steps:
+            for _, observation in self.draft.observations.get(step["position"], ()):
+                if observation.cause or observation.summary in SKIPPED_READ_MESSAGES:
+                    return False
+        return True
+
+    @property
+    def fingerprint(self) -> str:
+        """A hash of what the proposer reviews. Losses are counted, because their text can contain live figures."""
+        content = {
+            "source": str(self.source.pk) if self.source else None,
+            "target": str(self.target.pk) if self.target else None,
+            "revision": str(self.revision.pk),
+            "severity": self.incident.severity,
+            "approvers": self.policy.required_approvers,
+            "loss_count": len(self.losses),
+            "risk_count": len(self.risks),
+            "inputs": dict(self.inputs) if self._has_custom_irreversible_step() else None,
+        }
+        return hash_content(to_canonical_json(content))
+
+    def _has_custom_irreversible_step(self) -> bool:
+        """Return whether a typed input, such as a restore point, decides what a step destroys."""
+        step_names = find_steps_with_custom_inputs(self.definition, self.inputs)
+        steps = self.draft.steps if self.draft else ()
+        return any(is_irreversible(step) for step in steps if step["name"] in step_names)
+
+
+def add_plan(preview: ProposalPreview) -> ProposalPreview:
+    """Return the preview with its plan or its blocker. It has neither if a value is missing or a provider is slow."""
+    if preview.target is None:
+        return preview
+    try:
+        inputs = proposals.validate_inputs(preview.definition, preview.inputs)
+    except InvalidInputError:
+        return preview  # the error is shown when the form is submitted
+    preview = replace(preview, inputs=inputs)
+    try:
+        proposal_input = _build_input(preview)
+        draft = build_plan(proposal_input, check_preconditions=False)  # a check can record an audit event
+        preview = replace(preview, draft=draft)
+        kind = str(preview.definition.kind)
+        require_available_target(preview.environment, proposal_input.target, kind, draft.steps, preview.reason)
+        draft = proposals.require_approvable(proposal_input, draft)
+    except ApplicationError as error:
+        return replace(preview, blocker=error.message)
+    except TimeoutError:
+        return preview
+    return replace(preview, draft=draft)
+
+
+def add_plans(previews: Sequence[ProposalPreview]) -> list[ProposalPreview]:
+    """Plan several environments concurrently. A large selection is planned only when it is submitted."""
+    if len(previews) > MAX_PREVIEWED_PLANS:
+        return list(previews)
+    if connection.in_atomic_block:  # other threads would not see its rows
+        return [add_plan(preview) for preview in previews]
+    with ThreadPoolExecutor(MAX_CONCURRENT_PLANS, thread_name_prefix="previews") as pool:
+        return list(pool.map(_add_plan_in_thread, previews))
+
+
+def _add_plan_in_thread(preview: ProposalPreview) -> ProposalPreview:
+    set_tenant(preview.environment.organisation_id)  # the thread has its own connection
+    try:
+        return add_plan(preview)
+    finally:
+        clear_tenant()
+        connections.close_all()
+
+
+def _build_input(preview: ProposalPreview) -> ProposalInput:
+    """A link can cause a preview, so it may read only what a dry run reads for a GET request."""
+    assert preview.target is not None
+    proposal_input = proposals.build_input(
+        preview.incident,
+        by=preview.requester,
+        revision=preview.revision,
+        target=preview.target,
+        environment=preview.environment,
+        reason="Preview",  # a known-bad target is previewed before the user has entered a reason
+    )
+    return replace(
+        proposal_input,
+        inputs=preview.inputs,
+        reason=preview.reason,
+        is_dry_run=True,
+        runs_custom_reads=False,
+        read_timeout_seconds=READ_TIMEOUT_SECONDS,
+    )

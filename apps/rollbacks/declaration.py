@@ -1,0 +1,118 @@
+"""Selects the incident of a rollback that starts without one, and declares it together with the proposal.
+
+The plan is built for an unsaved incident. Both are then stored in one transaction, so a refused proposal leaves no
+incident behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from typing import Any, Protocol
+from uuid import UUID
+
+from django.db.models import QuerySet
+from django.utils import timezone
+from django.utils.text import Truncator
+
+from apps.accounts.models import Person
+from apps.core.exceptions import ApplicationError
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident, Severity
+
+MAX_TITLE_LENGTH = 200
+
+AlertSource = Callable[[Person], QuerySet[Any]]
+
+_alert_sources: list[AlertSource] = []
+
+
+class SourceAlert(Protocol):
+    """The alert from which a rollback starts. Its model is in an app that this one cannot import."""
+
+    pk: UUID
+    title: str
+    environment_id: UUID | None
+    began_at: datetime | None
+    ended_at: datetime | None
+
+
+class ConcurrentDeclarationError(ApplicationError):
+    """Another incident was declared during planning. It has taken the planned number, and may be the same outage."""
+
+
+def register_alert_source(source: AlertSource) -> None:
+    """Register the function that returns the alerts that a person may see."""
+    _alert_sources.append(source)
+
+
+def get_visible_alerts(person: Person) -> QuerySet[Any]:
+    return _alert_sources[0](person)
+
+
+def get_default_severity(environment: Environment) -> Severity:
+    """Return the severity of an incident that a rollback declares. It decides the approvers, so it is not an input."""
+    return Severity.P1 if environment.is_production else Severity.P3
+
+
+def select_incident(environments: Sequence[Environment], *, by: Person, alert: SourceAlert | None = None) -> Incident:
+    """Return the most severe open incident of the environments, or else an unsaved one.
+
+    Neither a drill nor an incident outside production is used to decide who approves a change to production.
+    """
+    # Read before the open incidents, so that `declare` notices any incident that the next query misses.
+    number = lifecycle.get_next_number(by.organisation)
+    production_environments = [environment for environment in environments if environment.is_production]
+    environments = production_environments or environments
+    open_incidents = Incident.objects.visible_to(by).active().affecting_any(environments).filter(drill__isnull=True)
+    incident = open_incidents.order_by("severity", "-privacy_at_risk", "-declared_at").first()
+    return incident or _build_incident(environments, number, by, alert)
+
+
+def is_declared(incident: Incident) -> bool:
+    return not incident._state.adding
+
+
+def declare(unsaved: Incident, *, by: Person) -> Incident:
+    """Declare the incident that `select_incident` built. Call it in the transaction that stores the proposal.
+
+    Raises `ConcurrentDeclarationError`, which must roll that transaction back, `ForbiddenError` or `InvalidInputError`.
+    """
+    incident = lifecycle.declare(
+        by.organisation,
+        by=by,
+        incident_id=unsaved.pk,
+        title=unsaved.title,
+        severity=unsaved.severity,
+        service=unsaved.service,
+        environment=unsaved.environment,
+        started_at=unsaved.started_at,
+        externally_visible=unsaved.externally_visible,
+        privacy_at_risk=unsaved.privacy_at_risk,
+    )
+    if incident.number != unsaved.number:
+        raise ConcurrentDeclarationError(
+            "Another incident was declared at the same time, so no proposal was created. Submit it again."
+        )
+    return incident
+
+
+def _build_incident(
+    environments: Sequence[Environment], number: int, by: Person, alert: SourceAlert | None
+) -> Incident:
+    primary = environments[0]
+    now = timezone.now()
+    title = alert.title if alert else f"Faulty release of {primary.service.name}"
+    firing_since = alert.began_at if alert and not alert.ended_at else None
+    return Incident(
+        organisation=by.organisation,
+        number=number,
+        title=Truncator(title).chars(MAX_TITLE_LENGTH),
+        severity=get_default_severity(primary).value,
+        service=primary.service,
+        environment=primary,
+        started_at=min(firing_since or now, now),
+        declared_at=now,
+        declared_by=by,
+    )

@@ -1,0 +1,305 @@
+"""The page that proposes a single run: its targets, inputs and previewed plan."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from django.http import HttpResponse
+from django.shortcuts import render
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.accounts.requests import Request
+from apps.core.forms import clean_or_raise
+from apps.deployments import reservations
+from apps.deployments.models import Environment
+from apps.deployments.permissions import get_release_visibility
+from apps.deployments.production.merging import resolve_deployment_id
+from apps.deployments.releases.windows import find_window
+from apps.deployments.schedule_models import Reservation
+from apps.deployments.targets import candidates
+from apps.deployments.targets.eligibility import get_eligibility
+from apps.deployments.targets.identifiers import list_unstored_releases
+from apps.incidents import scope
+from apps.incidents.health import get_health
+from apps.incidents.models import Incident
+from apps.incidents.page.situation import get_recovery_deadline
+from apps.playbooks import upkeep
+from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.models import Playbook
+from apps.playbooks.permissions import may_edit
+from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import backup_choices
+from apps.rollbacks.planning.applicable_steps import (
+    RevertedChanges,
+    build_condition_facts,
+    filter_steps,
+    get_reverted_changes,
+    preview_steps,
+)
+from apps.rollbacks.planning.available_playbooks import (
+    PlaybookOption,
+    PlaybookOptions,
+    list_available,
+    list_unavailable,
+)
+from apps.rollbacks.planning.schema_compatibility import (
+    AppliedMigration,
+    SchemaVerdict,
+    assess_targets,
+    predict_database_steps,
+)
+from apps.rollbacks.progress.queue_position import find_run_ahead
+from apps.rollbacks.states import FINAL_STATES
+from apps.rollbacks.views import proposal_origin
+from apps.rollbacks.views.playbook_picker import PlaybookForm
+from apps.rollbacks.views.proposal_form import ProposalForm
+from apps.rollbacks.views.proposal_submission import Submission
+from apps.rollbacks.views.proposal_summary import build_summary_context
+
+
+@dataclass(frozen=True)
+class TargetOption:
+    """A selectable release. `schema_verdict` is None for a roll-forward."""
+
+    target: candidates.Target
+    schema_verdict: SchemaVerdict | None
+
+
+class ProposalPage:
+    """The bound forms of a proposal. `selected` is None if the environment has no playbook."""
+
+    def __init__(self, submission: Submission) -> None:
+        self.submission = submission
+        self.request = submission.request
+        self.environment = submission.environments[0]
+        self.form = ProposalForm(self.request.POST, self.request.GET)
+        data = clean_or_raise(self.form)
+        self.kind: str = self.request.GET.get("kind") or data["kind"] or "rollback"
+        playbooks = list_available(self.incident, self.kind)
+        self.playbook_form = PlaybookForm(self.incident, self.kind, playbooks, self.form.get_selection("playbook"))
+        self.selected = self.playbook_form.get_selected(playbooks)
+        if self.selected:
+            _drop_inherited_defaults(self.form, playbooks, self.selected.playbook)
+
+    @property
+    def incident(self) -> Incident:
+        """A copy of the incident whose `environment` is the selected one."""
+        return scope.focus_on(self.submission.incident, self.environment)
+
+    def render(self, preview: ProposalPreview | None = None, *, error: str = "") -> HttpResponse:
+        """Render the form. Pass `preview` if the selection has already been planned."""
+        context = {
+            "submission": self.submission,
+            "incident": self.submission.incident,
+            "environment": self.environment,
+            "kind": self.kind,
+            "error": error,
+            "selected_playbook": self.selected,
+            "playbook_form": self.playbook_form,
+            "unavailable_playbooks": list_unavailable(self.incident, self.kind),
+            **self._build_environment_context(),
+        }
+        if self.selected:
+            context |= self._build_plan_context(self.selected, preview)
+        return render(self.request, "rollbacks/new.html", context, status=422 if error else 200)
+
+    def _build_environment_context(self) -> dict[str, object]:
+        environment = self.environment
+        person = self.request.person
+        is_rollback = self.kind == "rollback"
+        source = environment.rollback_source()
+        running = proposal_origin.list_running(source, person) if source and is_rollback else []
+        also_running = [other for other in running if other != environment]
+        suggested = [environment, *proposal_origin.filter_same_tier(also_running, environment)]
+        origin_params = self.submission.origin_params
+        affected = scope.get_environments(self.submission.incident)
+        return {
+            "also_running": also_running,
+            "suggested_count": len(suggested),
+            "suggested_url": proposal_origin.build_proposal_url(suggested, **origin_params),
+            "group_url": reverse("rollbacks:new_group", query={**origin_params, "environment": str(environment.pk)}),
+            "also_affected": [other for other in affected if other != environment],
+            "health": get_health(environment) if may(person, SEE_INTERNAL, environment) else None,
+            "recovery_deadline": get_recovery_deadline(self.incident),
+            "unfinished_run": _find_unfinished_run(self.incident),
+            # An unsaved rollback stands in for the proposal, to find the run that it would have to wait for.
+            "run_ahead": find_run_ahead(Rollback(environment=environment), timezone.now()),
+            "maintenance_window": find_window(environment.live) if is_rollback else None,
+        }
+
+    def _build_plan_context(self, selected: PlaybookOption, preview: ProposalPreview | None) -> dict[str, object]:
+        incident = self.incident
+        playbook, definition = selected
+        inputs = self.form.read_inputs(definition)
+        options = self._list_target_options(definition, inputs)
+        target_id = str(preview.target.pk) if preview and preview.target else self._get_target_id(options)
+        option = next((option for option in options if str(option.target.deployment.pk) == target_id), None)
+        preview = preview or self._build_preview(selected, option, inputs)
+
+        rolls_back_release = self.kind == "rollback" and not definition.keeps_release
+        unstored_releases = list_unstored_releases(self.environment) if rolls_back_release else []
+        schema_verdict = option.schema_verdict if option else None
+        reverted = get_reverted_changes(preview.source, option.target.deployment if option else None)
+        facts = _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
+        return {
+            **build_summary_context(self.submission, [preview]),
+            "preview": preview,
+            "source_status": get_eligibility(preview.source).status if preview.source else None,
+            "target_options": options,
+            "selected_target": option.target if option else None,
+            "selected_target_id": target_id,
+            "unstored_releases": unstored_releases,  # further targets that only the hosting provider knows about
+            "unstored_target": next((release for release in unstored_releases if release.reference == target_id), None),
+            "no_target_reason": candidates.explain_no_target(option.target for option in options),
+            "reason": self.form.get_text("reason"),
+            "schema_verdict": schema_verdict,
+            "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
+            "steps": preview_steps(definition, facts),
+            "inputs": _build_input_fields(incident, definition, self.form),
+            "has_required_inputs": any(spec.required for spec in definition.inputs),
+            "time_zone": timezone.get_current_timezone_name(),
+            "reservations": _list_conflicting_reservations(definition, incident, self.request),
+            "dry_run_url": self._get_dry_run_url(preview),
+        }
+
+    def _list_target_options(self, definition: Definition, inputs: dict[str, object]) -> list[TargetOption]:
+        if definition.keeps_release:
+            return []
+        is_rollback = self.kind == "rollback"
+        targets = _list_targets(self.request, self.incident, is_rollback=is_rollback)
+        verdicts = _assess_schema_compatibility(targets, self.incident, definition, inputs) if is_rollback else {}
+        return [TargetOption(target, verdicts.get(str(target.deployment.pk))) for target in targets]
+
+    def _get_target_id(self, options: Sequence[TargetOption]) -> str:
+        targets = [option.target for option in options]
+        requested = self.form.get_selection("target")
+        if not requested:
+            return _get_default_target_id(targets, self.incident, self.kind)
+        for target in targets:
+            if target.deployment.reference == requested:  # it was registered after the form listed it
+                return str(target.deployment.pk)
+        return resolve_deployment_id(requested)
+
+    def _build_preview(
+        self, selected: PlaybookOption, option: TargetOption | None, inputs: dict[str, object]
+    ) -> ProposalPreview:
+        assert selected.playbook.published is not None
+        target = option.target.deployment if option else None
+        preview = ProposalPreview(
+            incident=self.submission.incident,
+            environment=self.environment,
+            revision=selected.playbook.published,
+            target=self.environment.live if selected.definition.keeps_release else target,
+            inputs=inputs,
+            requester=self.request.person,
+            reason=self.form.get_text("reason"),
+        )
+        return add_plan(preview)
+
+    def _get_dry_run_url(self, preview: ProposalPreview) -> str:
+        if not may_edit(self.request.person):
+            return ""
+        query = {
+            "revision": str(preview.revision.number),
+            "environment": str(self.environment.pk),
+            "severity": preview.incident.severity,
+            "target": preview.target.reference if preview.target else "",
+        }
+        return reverse("rollbacks:dry_run", args=[preview.definition.slug], query=query)
+
+
+def _drop_inherited_defaults(form: ProposalForm, playbooks: PlaybookOptions, selected: Playbook) -> None:
+    """If the form was rendered for another playbook, drop its unedited inputs, so that the new defaults apply."""
+    for playbook, definition in playbooks:
+        if playbook.slug == form.cleaned_data["rendered_playbook"] and playbook.slug != selected.slug:
+            form.drop_unedited_inputs(definition)
+
+
+def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[candidates.Target]:
+    """Return the selectable releases. The live one is among them only to undo a rollout in progress."""
+    environment = incident.environment
+    issue_started_at = incident.started_at if is_rollback else None  # a rollback target should predate the issue
+    targets = candidates.list_targets(environment, issue_started_at, visibility=get_release_visibility(request.person))
+    is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
+    can_undo_rollout = is_rollback and is_rolling_out
+    return [target for target in targets if can_undo_rollout or not target.is_live]
+
+
+def _build_facts(
+    incident: Incident,
+    inputs: dict[str, object],
+    migrations: Sequence[AppliedMigration] | None,
+    reverted: RevertedChanges | None = None,
+) -> dict[str, object]:
+    return build_condition_facts(incident, incident.environment.rollback_source(), inputs, migrations, reverted)
+
+
+def _assess_schema_compatibility(
+    targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, object]
+) -> dict[str, SchemaVerdict]:
+    """Return whether each target can run on the current database schema, given the playbook's database steps."""
+    verdicts = {}
+    assessments = assess_targets([target.deployment for target in targets], incident.environment.rollback_source())
+    for target in targets:
+        verdict = assessments[target.deployment.pk]
+        # Step conditions can depend on the migrations being reverted, so the steps differ between targets.
+        applicable = filter_steps(definition, _build_facts(incident, inputs, verdict.migrations))
+        verdicts[str(target.deployment.pk)] = replace(verdict, steps=predict_database_steps(applicable))
+    return verdicts
+
+
+def _get_default_target_id(targets: list[candidates.Target], incident: Incident, kind: str) -> str:
+    """Return the ID of the first eligible target or, for a roll-forward, the first newer one not known to be bad."""
+    live = incident.environment.live
+    for target in targets:
+        if kind == "rollback":
+            is_default = target.is_eligible
+        else:
+            is_newer = live is None or target.deployment.deployed_at > live.deployed_at
+            is_ruled_out = target.verdict is not None  # it was rolled back or marked bad
+            is_default = is_newer and not is_ruled_out and not target.is_stuck
+        if is_default:
+            return str(target.deployment.pk)
+    return ""
+
+
+def _list_conflicting_reservations(definition: Definition, incident: Incident, request: Request) -> list[Reservation]:
+    """Return other people's reservations of the environments that the playbook would use.
+
+    Those are the incident's environment, and any whose name or kind is in a step's name, as in "Test in staging".
+    """
+    step_name_words = {word for step in definition.steps for word in step.name.casefold().split()}
+    environments = Environment.objects.visible_to(request.person).active().filter(service_id=incident.service_id)
+    required_environments = []
+    for environment in environments:
+        is_named_in_step = any(name in step_name_words for name in (*environment.known_names, environment.kind))
+        if is_named_in_step or environment.pk == incident.environment_id:
+            required_environments.append(environment)
+    return [
+        reservation
+        for reservation in reservations.get_active_reservations(required_environments).values()
+        if reservation.person_id != request.person.pk
+    ]
+
+
+def _find_unfinished_run(incident: Incident) -> Rollback | None:
+    """Return an unfinished run in the same environment, to warn against a duplicate proposal."""
+    runs = Rollback.objects.filter(environment_id=incident.environment_id).exclude(state__in=sorted(FINAL_STATES))
+    return runs.select_related("approval_request").order_by("-proposed_at").first()
+
+
+def _build_input_fields(incident: Incident, definition: Definition, form: ProposalForm) -> list[dict[str, object]]:
+    backups = backup_choices.fetch_backups(incident.environment, definition)
+    return [
+        {
+            "spec": input_spec,
+            "value": form.get_input_text(input_spec),
+            "backups": backups.get(input_spec.name, []),
+        }
+        for input_spec in definition.inputs
+    ]

@@ -1,0 +1,124 @@
+"""What the single and the coordinated proposal form share: their incident, and the checks before a plan is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from django import forms
+from django.contrib import messages
+from django.http import HttpResponse
+from django.shortcuts import redirect
+
+from apps.accounts import double_submit
+from apps.accounts.requests import Request
+from apps.approvals.requests.lifecycle import hash_content
+from apps.core.exceptions import ALLOWED, PermissionResult
+from apps.core.forms import clean_or_raise
+from apps.deployments.models import Environment
+from apps.incidents import notes, scope
+from apps.incidents.models import Incident
+from apps.incidents.permissions import may_declare, may_lead
+from apps.rollbacks import declaration
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.declaration import ConcurrentDeclarationError, SourceAlert
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import FINAL_STATES
+
+MAX_DECLARATION_RETRIES = 2
+UNREVIEWED_MESSAGE = "The plan has been updated and is not proposed yet. Review it, then submit it again."
+
+
+class SubmissionForm(forms.Form):
+    """The note, the details of a new incident, and what the page showed. The incidents app validates the text."""
+
+    title = forms.CharField(required=False)
+    externally_visible = forms.BooleanField(required=False)
+    privacy_at_risk = forms.BooleanField(required=False)
+    note = forms.CharField(required=False)
+    declares_incident = forms.BooleanField(required=False)
+    fingerprint = forms.CharField(required=False)
+
+
+class Submission:
+    """A request to a proposal form. `incident` is unsaved if submitting the form declares it."""
+
+    def __init__(
+        self,
+        request: Request,
+        environments: Sequence[Environment],
+        named_incident: Incident | None,
+        alert: SourceAlert | None,
+    ) -> None:
+        self.request = request
+        self.person = request.person
+        self.environments = environments
+        self.values = clean_or_raise(SubmissionForm(request.POST))
+        self.origin_params: dict[str, str] = {}
+        if named_incident:
+            self.origin_params["incident"] = str(named_incident.pk)
+        if alert:
+            self.origin_params["alert"] = str(alert.pk)
+
+        self.incident = named_incident or declaration.select_incident(environments, by=self.person, alert=alert)
+        self.declares_incident = not declaration.is_declared(self.incident)
+        if self.declares_incident:
+            self.incident.title = " ".join(self.values["title"].split()) or self.incident.title
+            self.incident.externally_visible = self.values["externally_visible"]
+            self.incident.privacy_at_risk = self.values["privacy_at_risk"]
+
+    @property
+    def added_environments(self) -> list[Environment]:
+        """The environments that become affected by the incident."""
+        affected_ids = [] if self.declares_incident else scope.get_environment_ids(self.incident)
+        return [environment for environment in self.environments if environment.pk not in affected_ids]
+
+    @property
+    def permission(self) -> PermissionResult:
+        """Whether the person may declare or widen the incident, if that is needed."""
+        results = (may_declare(self.person, environment) for environment in self.added_environments)
+        return next((result for result in results if not result), ALLOWED)
+
+    @property
+    def may_add_note(self) -> bool:
+        return bool(may_lead(self.person, self.incident))
+
+    def redirect_if_repeated(self) -> HttpResponse | None:
+        """If this form has already declared its incident, redirect to the rollback that it proposed."""
+        if self.declares_incident or not self.values["declares_incident"]:
+            return None
+        runs = Rollback.objects.filter(incident=self.incident, requester=self.person, environment__in=self.environments)
+        run = runs.exclude(state__in=FINAL_STATES).first()
+        if run is None:
+            return None
+        messages.info(self.request, f"You have already proposed {run.group_or_self.reference}.")
+        return redirect(run.group_or_self)
+
+    def compute_fingerprint(self, previews: Sequence[ProposalPreview]) -> str:
+        incident_key = "" if self.declares_incident else str(self.incident.pk)
+        fingerprints = sorted(preview.fingerprint for preview in previews)
+        return hash_content(" ".join([incident_key, *fingerprints]).encode())
+
+    def was_reviewed(self, previews: Sequence[ProposalPreview]) -> bool:
+        """Return whether the submitted page showed these plans. This prevents mistakes and is not an access check."""
+        fingerprint: str = self.values["fingerprint"]
+        return not fingerprint or fingerprint == self.compute_fingerprint(previews)
+
+    def store_incident(self) -> Incident:
+        """Return the stored incident. Call it first in the transaction that stores the proposal."""
+        double_submit.lock_submissions(self.person)
+        if self.declares_incident:
+            return declaration.declare(self.incident, by=self.person)
+        return self.incident
+
+    def store_note(self, incident: Incident) -> None:
+        if self.values["note"]:
+            notes.add_note(incident, by=self.person, text=self.values["note"])
+
+
+def retry_concurrent_declaration(handler: Callable[[Request], HttpResponse], request: Request) -> HttpResponse:
+    """Handle the request, and start again if another incident was declared during planning."""
+    for _ in range(MAX_DECLARATION_RETRIES):
+        with suppress(ConcurrentDeclarationError):
+            return handler(request)
+    return handler(request)

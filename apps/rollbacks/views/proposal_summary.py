@@ -1,0 +1,105 @@
+"""The consequences and approvers of a proposal, for one environment or several."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.satisfiability import list_eligible_ids
+from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.rules.slots import expand_slots, join_role_names
+from apps.rollbacks import declaration
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.groups.views.shared_items import SharedItem, collect
+from apps.rollbacks.planning.approval_rules import build_unsaved_request
+from apps.rollbacks.planning.formatting import list_destructive_previews
+from apps.rollbacks.views.proposal_submission import Submission
+
+
+@dataclass(frozen=True)
+class RequiredApprover:
+    """One required vote, and the people who could cast it."""
+
+    role_label: str
+    names: Sequence[str]
+
+
+@dataclass(frozen=True)
+class ApprovalPreview:
+    """Who must approve under one policy. `unsaved_requests` lets the page show who cannot be notified."""
+
+    policy: PolicyDecision
+    approvers: Sequence[RequiredApprover]
+    slot_roles: Sequence[Sequence[str]]
+    unsaved_requests: Sequence[ApprovalRequest]
+
+
+def build_summary_context(submission: Submission, previews: Sequence[ProposalPreview]) -> dict[str, object]:
+    """Return the context of the partials in `rollbacks/proposal/`."""
+    internal_previews = [preview for preview in previews if may(submission.person, SEE_INTERNAL, preview.environment)]
+    return {
+        "submission": submission,
+        "incident": submission.incident,
+        "fingerprint": submission.compute_fingerprint(previews),
+        "refresh_attributes": _build_refresh_attributes(submission.request.path),
+        "blockers": collect(previews, lambda preview: [preview.blocker] if preview.blocker else []),
+        "approvals": _list_approvals(previews, get_role_names(submission.person.organisation_id)),
+        "needs_no_approval": bool(previews) and all(preview.policy.needs_no_approval for preview in previews),
+        "is_loss_unknown": not previews or not all(preview.is_complete for preview in previews),
+        "losses": [loss.text for loss in collect(previews, lambda preview: preview.losses)],
+        "risks": [risk.text for risk in collect(previews, lambda preview: preview.risks)],
+        "review": {
+            "warnings": collect(internal_previews, lambda preview: preview.warnings),
+            "destructive_previews": collect(internal_previews, _list_destructive_previews),
+            "precautions": collect(previews, lambda preview: preview.definition.safeguards),
+        },
+    }
+
+
+def _list_destructive_previews(preview: ProposalPreview) -> Sequence[object]:
+    return list_destructive_previews(preview.plan) if preview.plan else []
+
+
+def _list_approvals(
+    previews: Sequence[ProposalPreview], role_labels: Mapping[str, str]
+) -> list[SharedItem[ApprovalPreview]]:
+    return collect(
+        previews,
+        lambda preview: [_preview_approval(preview, role_labels)],
+        key=lambda approval: repr(approval.approvers),
+    )
+
+
+def _preview_approval(preview: ProposalPreview, role_labels: Mapping[str, str]) -> ApprovalPreview:
+    policy = preview.policy
+    slot_roles = expand_slots(policy.required_approvers)
+    if not slot_roles:
+        return ApprovalPreview(policy, approvers=(), slot_roles=(), unsaved_requests=())
+    approval_request = build_unsaved_request(preview.environment, preview.requester, policy.required_permission)
+    if declaration.is_declared(preview.incident):
+        approval_request.incident = preview.incident
+    approvers = []
+    for roles, person_ids in zip(slot_roles, list_eligible_ids(approval_request, slot_roles), strict=True):
+        names = Person.objects.filter(pk__in=person_ids).order_by("name").values_list("name", flat=True)
+        approvers.append(RequiredApprover(join_role_names(roles, role_labels, "or"), list(names)))
+    return ApprovalPreview(policy, approvers, slot_roles, [approval_request])
+
+
+def _build_refresh_attributes(url: str) -> dict[str, str]:
+    """Return the htmx attributes of an element that renders the page again when a field in it changes."""
+    return {
+        "hx-post": url,
+        "hx-trigger": "change",
+        "hx-vals": json.dumps({"refresh": "on"}),
+        "hx-target": "#content",
+        "hx-select": "#content",
+        "hx-swap": "outerMorph",
+        "hx-sync": "#propose:replace",
+        "hx-indicator": "#propose",
+    }

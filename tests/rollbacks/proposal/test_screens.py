@@ -1,0 +1,112 @@
+"""Click counts, first-screen budgets and extreme data for the proposal forms."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from apps.deployments.models import Deployment, Service
+from apps.incidents.models import Incident
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
+from tests.screens import DESKTOP_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.stories.cast import list_accessibility_issues
+
+pytestmark = pytest.mark.slow
+
+LOSSY_HEADER = f"{BOTH_APPROVERS}\nlosses: [New carts are lost.]"
+
+
+@pytest.fixture
+def page(fleet, settings, monkeypatch):
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        page.set_viewport_size(DESKTOP_SCREEN)
+        sign_in_with_password(page, fleet.rae.email)
+        yield page
+
+
+def click_roll_back(page, environment):
+    page.goto("/")
+    page.locator(f'main a[href="/rollbacks/new/?environment={environment.pk}"]').first.click()
+
+
+def request_approval(page):
+    page.get_by_role("button", name="Request approval").click()
+    page.wait_for_url(re.compile(r"/[0-9a-f-]{36}/"))
+
+
+def assert_accessible(page):
+    for scheme in ("light", "dark"):
+        page.emulate_media(color_scheme=scheme)
+        assert list_accessibility_issues(page) == []
+
+
+def test_proposing_from_the_overview_takes_two_clicks(fleet, page):
+    click_roll_back(page, fleet.eu)
+    request_approval(page)
+    rollback = Rollback.objects.get()
+    assert rollback.incident.environment == fleet.eu
+    assert rollback.target.version == "v1.1.0"
+
+
+def test_proposing_three_regions_from_the_overview_takes_three_clicks(fleet, page):
+    fleet.publish("manual", LOSSY_HEADER, "{name: Redeploy, human: 'Redeploy {target.version}.'}")
+    third_region = EnvironmentFactory(service=fleet.eu.service, name="ap", kind="production")
+    for fields in fleet.eu.deployments.order_by("deployed_at").values("version", "commit", "deployed_at", "good"):
+        DeploymentFactory(environment=third_region, **fields)
+    click_roll_back(page, fleet.eu)
+    page.get_by_role("link", name="Roll back 3 environments").click()
+    expect(page.locator("#data-loss")).to_contain_text("New carts are lost.")
+    assert_accessible(page)
+    request_approval(page)
+    assert {run.environment.name for run in RollbackGroup.objects.get().members.all()} == {"ap", "eu", "us"}
+
+
+def test_proposal_fits_the_first_screen(fleet, page):
+    fleet.publish("lossy", LOSSY_HEADER)
+    Deployment.objects.filter(pk=fleet.web.live_id).update(migrations=[{"id": "0042_key", "kind": "additive"}])
+    page.goto(f"/rollbacks/new/?environment={fleet.web.pk}&playbook=lossy")
+    selectors = (
+        "#releases",
+        "#environment",
+        "[data-losses]",
+        "#schema",
+        "#playbook",
+        "[id^=commits-]",
+        "[data-approvers]",
+    )
+    submit_button = page.get_by_role("button", name="Request approval")
+    assert_first_screen(page, *map(page.locator, selectors), submit_button, max_words=230)
+    assert_accessible(page)
+
+
+def test_group_form_applies_a_target_on_change(fleet, page):
+    older = fleet.us.deployments.get(version="v1.0.0")
+    page.goto(f"/rollbacks/new/?release={fleet.us.live.release_id}")
+    page.get_by_label("Title").fill("Uploads fail")
+    row = page.locator(f"#member-{fleet.us.pk}")
+    row.locator("summary").click()
+    row.get_by_label("Target").select_option(str(older.pk))
+    expect(row.locator(".release-change")).to_contain_text("v1.0.0")
+    request_approval(page)
+    rollback = Rollback.objects.get(environment=fleet.us)
+    assert (rollback.target, rollback.incident.title) == (older, "Uploads fail")
+
+
+def test_forms_are_usable_with_long_names_and_sixty_steps(fleet, page):
+    manual_steps = [f"{{name: Step {number}, human: Do it.}}" for number in range(59)]
+    fleet.publish("long", LOSSY_HEADER, ", ".join([ROLLBACK_STEP, *manual_steps]))
+    Service.objects.update(name="S" * Service._meta.get_field("name").max_length)
+    Incident.objects.update(title="T" * 200)
+    Deployment.objects.update(summary="W" * 200, author="A" * 100)
+    for query in (f"environment={fleet.web.pk}&playbook=long", f"release={fleet.eu.live.release_id}"):
+        page.goto(f"/rollbacks/new/?{query}")
+        assert_usable_on_every_screen(page, page.get_by_role("button", name="Request approval"))
+    page.goto("/rollbacks/new/")
+    assert_usable_on_every_screen(page, page.locator("#found").get_by_role("link"))
