@@ -44,6 +44,13 @@
     document.addEventListener("htmx:after:request", (event) => {
       if (form.contains(event.target) && event.detail.ctx.response?.status < 400) withStorage((storage) => storage.removeItem(storageKey));
     });
+    // A debounced autosave that follows Save would mark the saved text as unsaved.
+    let isSubmitted = false;
+    form.addEventListener("submit", () => (isSubmitted = true));
+    form.addEventListener("input", () => (isSubmitted = false));
+    form.addEventListener("htmx:before:request", (event) => {
+      if (isSubmitted) event.preventDefault();
+    });
     addEventListener("online", () => {
       const pendingDraft = JSON.parse(withStorage((storage) => storage.getItem(storageKey)) ?? "null");
       if (pendingDraft) saveDraft(pendingDraft.entries).catch(() => {}); // the draft stays in localStorage for the next retry
