@@ -17,8 +17,8 @@ from playwright.sync_api import Browser, Page, sync_playwright
 ROOT = Path(__file__).resolve().parents[1]
 IMAGES_DIR = ROOT / "docs" / "images"
 DEMO_DOMAIN = "motion-mavericks.example"
-DESKTOP_VIEWPORT, PHONE_VIEWPORT = {"width": 1280, "height": 720}, {"width": 360, "height": 640}
-MAX_IMAGE_BYTES = 150_000
+DESKTOP_VIEWPORT, PHONE_VIEWPORT = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
+MAX_IMAGE_BYTES = 200_000
 CHROMIUM = os.environ.get("CHROMIUM") or "/usr/bin/chromium"
 
 
@@ -48,16 +48,13 @@ class Demo:
         return page
 
 
-def take_screenshot(page: Page, name: str, *, height: int = 0) -> None:
-    """Save the viewport (or its top `height` pixels) once fonts have loaded and the stream is connected."""
+def take_screenshot(page: Page, name: str) -> None:
+    """Save the viewport once fonts have loaded and the stream is connected."""
     page.evaluate("document.fonts.ready")
     if page.locator("[data-stream]").count():
         page.locator('[data-live="live"]').first.wait_for(state="attached", timeout=15_000)
     path = IMAGES_DIR / f"{name}.png"
-    viewport = page.viewport_size or DESKTOP_VIEWPORT
-    page.screenshot(
-        path=path, clip={"x": 0, "y": 0, "width": viewport["width"], "height": height or viewport["height"]}
-    )
+    page.screenshot(path=path)
     size = path.stat().st_size
     print(f"{path.relative_to(ROOT)} {size:,} bytes")
     if size > MAX_IMAGE_BYTES:
@@ -65,9 +62,9 @@ def take_screenshot(page: Page, name: str, *, height: int = 0) -> None:
 
 
 def approve(page: Page) -> None:
-    """Approve, typing the service name if required. On a phone, open the approval sheet first."""
-    if (sheet_link := page.locator(".actionbar").get_by_role("link", name=re.compile("^Approve"))).is_visible():
-        sheet_link.click()
+    """Accept each data loss, type the service name if required, and approve."""
+    for checkbox in page.get_by_role("checkbox", name="I accept").all():
+        checkbox.check()
     if (confirm_input := page.get_by_label(re.compile("^Type the service name"))).count():
         confirm_input.fill("portal")
     page.get_by_role("button", name=re.compile("^Approve")).locator("visible=true").first.click()
@@ -83,17 +80,19 @@ def wait_for_state(page: Page, *states: str) -> None:
 def capture_walkthrough(demo: Demo) -> None:
     """Complete one rollback and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
-    commander.get_by_text("Available on Vercel").wait_for(timeout=120_000)
+    commander.locator(".environments tbody tr").first.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
     take_screenshot(commander, "now")
-    commander.get_by_role("link", name=re.compile("^Propose rollback")).first.click()
+    commander.get_by_role("link", name=re.compile("^Roll back")).first.click()
     commander.get_by_role("button", name=re.compile("^Request approval")).click()
     commander.wait_for_url(re.compile(r"/rollbacks/[0-9a-f-]{36}/"))
     rollback_url = commander.url
     founder, lead = demo.sign_in_as("founder", phone=True), demo.sign_in_as("client-success-lead")
     founder.goto(rollback_url)
+    founder.get_by_role("button", name="Review and approve").click()
     take_screenshot(founder, "approval-phone")
-    lead.goto(rollback_url)
-    take_screenshot(lead, "approval", height=610)
+    lead.locator(".incident-row").first.click()
+    lead.locator("[data-approve]").wait_for()
+    take_screenshot(lead, "approval")
     approve(lead)
     approve(founder)
     wait_for_state(commander, "running")
@@ -106,7 +105,6 @@ def capture_walkthrough(demo: Demo) -> None:
     commander.get_by_text("The error rate is within the threshold.").wait_for(timeout=120_000)
     take_screenshot(commander, "done")
     stakeholder = demo.sign_in_as("stakeholder")
-    stakeholder.locator('main a[href^="/status/"]').first.click()
     take_screenshot(stakeholder, "status")
     partner = demo.sign_in_as("reliability-partner")
     partner.goto(f"{demo.url}/playbooks/portal-release-rollback/")

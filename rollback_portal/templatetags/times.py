@@ -112,11 +112,6 @@ def elapsed(since: datetime | None, until: datetime | None = None) -> SafeString
     return format_html('<elapsed-time since="{}">{}</elapsed-time>', format_iso(since), text)
 
 
-def clock_left(until: datetime | None) -> str:
-    """Return the time remaining as plain text, such as `2:48`."""
-    return formatting.format_clock(until - timezone.now()) if until else "–"
-
-
 def render_svg_time(timestamp: datetime, css: str = "") -> SafeString:
     """Render a time inside SVG text. static/js/local-times.js converts it to the viewer's time zone."""
     text = f"{timezone.localtime(timestamp):%H:%M}"

@@ -6,11 +6,11 @@ customElements.define("copy-button", class extends HTMLElement {
     const spriteUrl = document.querySelector("svg.icon use")?.getAttribute("href").split("#")[0];
     const button = document.createElement("button");
     button.type = "button";
-    button.className = "button small text";
+    button.className = "button button-small button-ghost";
     button.innerHTML = `<svg class="icon" width="16" height="16" aria-hidden="true"><use href="${spriteUrl}#copy"/></svg><span role="status"></span>`;
     button.setAttribute("aria-label", this.getAttribute("label") || "Copy");
     if (this.hasAttribute("show-label")) {
-      button.className = "button primary";
+      button.className = "button button-primary";
       button.querySelector("span").textContent = this.getAttribute("label");
     }
     button.addEventListener("click", async () => {

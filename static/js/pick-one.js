@@ -68,11 +68,11 @@
       };
       const options = choices.map((choice, index) => {
         const option = Object.assign(createRow(choice.text, "option"), { id: `${this.listbox.id}-${index}` });
-        if (choice.note) option.append(" ", Object.assign(document.createElement("span"), { className: "note", textContent: choice.note }));
+        if (choice.note) option.append(" ", Object.assign(document.createElement("span"), { className: "meta", textContent: choice.note }));
         return option;
       });
       this.visibleChoices = choices;
-      this.listbox.replaceChildren(...options, ...(note ? [Object.assign(createRow(note, "presentation"), { className: "note" })] : []));
+      this.listbox.replaceChildren(...options, ...(note ? [Object.assign(createRow(note, "presentation"), { className: "meta" })] : []));
       this.listbox.hidden = false;
       this.input.setAttribute("aria-expanded", "true");
       // Keep the active option when server results arrive, so that Enter selects what the user saw.

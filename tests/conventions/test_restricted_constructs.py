@@ -27,9 +27,7 @@ STATE_TRANSITION_MODULES = {
     "apps/rollbacks/transitions.py": "move(), move_step(), move_attempt()",
 }
 # Modules whose raw HTML contains no untrusted input.
-RAW_HTML_MODULES = {
-    "rollback_portal/templatetags/bars.py": "a constant attribute",
-}
+RAW_HTML_MODULES = {}
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {
     "apps/accounts/bulk_import/calendar_file.py": "icalendar is loaded only to read a calendar",

@@ -32,6 +32,7 @@ def test_every_styled_class_is_used():
         "static/js/*.js",
         "rollback_portal/templatetags/*.py",
         "apps/*/templatetags/*.py",
+        "apps/*/views/*.py",
     )
     source = "".join(path.read_text() for pattern in patterns for path in ROOT.glob(pattern))
     unused = DEFINED_CLASSES - set(re.findall(r"[\w-]+", source))

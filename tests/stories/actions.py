@@ -41,9 +41,12 @@ def declare(page: Page, title: str) -> str:
 
 def propose(page: Page, **inputs: str) -> str:
     """Propose a rollback from the incident page with these playbook inputs; return the plan's path."""
-    find_visible(page, "link", "^Propose rollback").click()
+    page.locator("#decision").get_by_role("link", name="Roll back", exact=True).click()
     for name, value in inputs.items():
-        page.locator(f"#input-{name}").fill(value)
+        with page.expect_response("**/rollbacks/new/"):  # an input can change the previewed plan
+            page.locator(f"#input-{name}").fill(value)
+            page.locator(f"#input-{name}").blur()
+        expect(page.locator(".htmx-request")).to_have_count(0)
     page.get_by_role("button", name="Request approval").click()
     expect(page.locator("[data-rollback-state]").first).to_have_attribute("data-rollback-state", "awaiting_approval")
     return httpx.URL(page.url).path
@@ -52,17 +55,18 @@ def propose(page: Page, **inputs: str) -> str:
 def accept_losses(page: Page, service_name: str = "portal") -> None:
     """Check the data loss boxes and type the service name, if the plan requires them."""
     for control in page.get_by_role("checkbox", name=re.compile("^I accept")).all():
-        control.check()  # break-glass has one box per loss
+        control.check()
     if (control := page.get_by_label(re.compile("^Type the service name"))).count():
         control.fill(service_name)
 
 
 def approve(page: Page, service_name: str = "portal") -> None:
     """Accept any data loss and click Approve; on a phone, open the approval sheet first."""
-    if (sheet_link := page.locator(".actionbar").get_by_role("link", name=re.compile("^Approve"))).is_visible():
-        sheet_link.click()
+    first_button = find_visible(page, "button", "^Approve")
+    if first_button.get_attribute("command") == "show-modal":
+        first_button.click()
     accept_losses(page, service_name)
-    find_visible(page, "button", "^Approve").click()
+    page.locator("[data-approve]:visible").click()
 
 
 def get_rollback_state(page: Page) -> str:

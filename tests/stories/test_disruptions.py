@@ -34,7 +34,7 @@ def test_rollback_survives_plan_change_and_web_process_failures(cast: DemoUsers,
     assert_stale_page_disables_voting(approver, demo)
 
     # Kill the web process during the run. Open pages must reconnect without reloading.
-    incident_path = requester.locator(".strip-title").get_attribute("href") or ""
+    incident_path = requester.locator('.breadcrumb a[href^="/incidents/"]').get_attribute("href") or ""
     token = cast.token("admin", team=TEAM_SETUP.team)
     observer = cast.open("technical-lead", incident_path, team=TEAM_SETUP.team)
     assert_live(observer)
@@ -64,11 +64,10 @@ def follow_advice_to_proposal(phone: Page) -> None:
     phone.get_by_role("link", name="Compare options").click()
     advice = phone.locator("#advice")
     expect(advice).to_contain_text("Request errors")  # answered on the declare form
-    expect(advice.locator(".recommended")).to_contain_text("A fix has no ETA")
-    advice.get_by_text("Triage", exact=True).click()
+    expect(advice.locator("section[data-strategy]")).to_contain_text("A fix has no ETA")
     advice.get_by_text("Within 15m", exact=True).click()
-    expect(advice.locator(".recommended")).to_contain_text("A fix takes 15m")
-    advice.locator(".recommended").get_by_role("button", name=re.compile("^Propose rollback to")).click()
+    expect(advice.locator("section[data-strategy]")).to_contain_text("A fix takes 15m")
+    advice.locator("section[data-strategy]").get_by_role("button", name=re.compile("^Propose rollback to")).click()
 
     expect(phone.locator("main")).to_contain_text("Decision and reason added to the incident timeline")
     expect(phone.get_by_role("button", name="Request approval")).to_be_visible()
@@ -83,15 +82,17 @@ def assert_plan_change_blocks_approval(requester: Page, approver: Page, demo: De
     demo.outside.run_action("vercel", "push", project=project, version="v9.0.0")  # a concurrent release
     find_visible(requester, "button", "^Update plan").click()
     expect(requester.get_by_text("Plan updated. Previous approvals were cleared.")).to_be_visible()
-    expect(approver.locator("#rb-vote").get_by_text("The plan changed while you were reviewing it.")).to_be_visible()
+    expect(
+        approver.locator("[data-ballot]").get_by_text("The plan changed while you were reviewing it.")
+    ).to_be_visible()
     expect(approver.get_by_role("button", name=re.compile("^Approve"))).to_have_count(0)
     assert approver.evaluate(marker_check)
     approver.get_by_role("link", name="View changes").click()
-    expect(approver.locator(".difference")).to_contain_text("Step 2 changed")
+    expect(approver.locator("main")).to_contain_text("Step 2 changed")
     # Restore the original deployment for the rest of the test.
     demo.outside.run_action("vercel", "move", project=project, deployment=live_deployment)
-    find_visible(requester, "button", "^Update plan").click()
-    expect(requester.locator("main")).to_contain_text("updated the plan")
+    with requester.expect_navigation():
+        find_visible(requester, "button", "^Update plan").click()
 
 
 def assert_stale_page_disables_voting(page: Page, demo: Demo) -> None:
@@ -101,7 +102,7 @@ def assert_stale_page_disables_voting(page: Page, demo: Demo) -> None:
     try:
         indicator = page.locator("[data-live]")
         expect(indicator).to_have_attribute("data-live", "stale")
-        expect(indicator).to_contain_text(re.compile(r"Stale since \d\d:\d\d:\d\d"))
+        expect(indicator).to_contain_text("Connection lost")
         expect(page.locator("[data-stale-banner]")).to_be_visible()
         expect(find_visible(page, "button", "^Approve")).to_be_disabled()
         expect(find_visible(page, "button", "^Reject")).to_be_disabled()
@@ -116,7 +117,7 @@ def assert_stale_page_disables_voting(page: Page, demo: Demo) -> None:
 def assert_timeline_has_no_gaps_or_duplicates(observer: Page, demo: Demo, incident_path: str, token: str) -> None:
     """A timeline that stayed open throughout matches a freshly loaded one."""
     assert_live(observer)
-    expect(observer.locator("main")).to_contain_text("Succeeded: Roll back messages")
+    expect(observer.locator("[data-result]")).to_contain_text("All required steps completed.")
     latest_seq = _get_latest_seq(demo, incident_path, token)
     streamed_ids = _get_entry_ids(observer)
     assert sorted(set(streamed_ids), reverse=True) == sorted(streamed_ids, reverse=True), "an entry is duplicated"

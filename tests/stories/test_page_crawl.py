@@ -49,7 +49,6 @@ def test_every_reachable_page_is_accessible_and_fits_a_phone(cast: DemoUsers, de
 
 def list_page_issues(page: Page) -> list[str]:
     """Return the page's issues at phone size. The gallery covers components on desktop, light and dark."""
-    page.eval_on_selector_all(".fold-on-phone", "folds => folds.forEach(fold => (fold.open = true))")
     return [
         *list_accessibility_issues(page, AXE_STRUCTURE_RULES),
         *([] if fits_viewport_width(page) else ["is wider than a phone"]),

@@ -128,9 +128,9 @@ def test_every_api_state_has_a_mark(kind: str) -> None:
 
 def test_mark_renders_icon_and_label() -> None:
     html = render('{% mark "needs_operator" kind="rollback" %}')
-    assert "#mark-person" in html
+    assert "#mark-warning" in html
     assert "Action needed" in html
 
 
 def test_unknown_state_uses_fallback_icon_and_its_name() -> None:
-    assert marks.get_mark("half_baked", "step") == marks.Mark("unknown", "person", "Half baked")
+    assert marks.get_mark("half_baked", "step") == marks.Mark("unknown", "warning", "Half baked")

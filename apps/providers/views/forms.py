@@ -215,7 +215,7 @@ def render_field_help(field_spec: Field) -> str:
     """Return a field's hint as HTML: its help text, where to get the value and the scope that it needs."""
     lines = (("", field_spec.help), ("Where to get it: ", field_spec.source), ("Scope: ", field_spec.scope))
     filled_lines = [(label, text) for label, text in lines if text]
-    return format_html_join(" ", '<span class="block"><b>{}</b>{}</span>', filled_lines)
+    return format_html_join(" ", '<span class="hint-line"><b>{}</b>{}</span>', filled_lines)
 
 
 def build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.Field:
