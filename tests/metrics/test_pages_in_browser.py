@@ -1,14 +1,12 @@
-"""Insights and the lists of incidents, rollbacks and alerts, in a browser."""
-
-from datetime import timedelta
+"""Insights and the lists of incidents, post-mortems and alerts, in a browser."""
 
 import pytest
-from django.utils import timezone
 from playwright.sync_api import expect
 
 from apps.deployments.models import Service
-from apps.incidents.models import Incident
+from apps.incidents import lifecycle
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.deployments.factories import DeploymentFactory
 from tests.providers.support.generic_webhook import create_monitor, deliver
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
@@ -28,10 +26,18 @@ def page(settings, monkeypatch, ian):
 
 
 @pytest.fixture
-def long_history(history):
-    for days_ago in range(1, 21):
-        history.rollback(history.incident(timezone.now() - timedelta(days=days_ago)), took=days_ago)
-    Incident.objects.update(title=LONG_NAME)
+def long_history(environment, ian):
+    for days_ago in range(20):
+        DeploymentFactory(environment=environment, version=f"v1.{days_ago}.0", hours_ago=24 * days_ago + 1)
+        incident = lifecycle.declare(
+            ian.organisation,
+            by=ian,
+            title=LONG_NAME,
+            severity="P1",
+            service=environment.service,
+            environment=environment,
+        )
+    lifecycle.resolve(incident, by=ian, note="Recovered.", anyway=True)
     Service.objects.update(name=LONG_NAME[: Service._meta.get_field("name").max_length])
 
 
@@ -45,13 +51,13 @@ def test_insights_and_lists_fit_with_long_names(long_history, page):
         assert not list_accessibility_issues(page)
     assert_usable_on_every_screen(page, page.get_by_role("link", name="Custom"))
 
-    for path in ("/incident-metrics/performance/", "/rollbacks/", "/postmortems/", "/incidents/"):
+    for path in ("/incident-metrics/performance/", "/postmortems/", "/incidents/"):
         page.goto(path)
         assert_usable_on_every_screen(page, page.locator("tbody a"))
 
     page.set_viewport_size(PHONE_SCREEN)
     page.get_by_role("button", name="Filters").click()
-    page.get_by_label("Severity").select_option("P3")
+    page.get_by_role("combobox", name="Severity").select_option("P3")
     expect(page.get_by_text("No matching incidents")).to_be_visible()
 
 
