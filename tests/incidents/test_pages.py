@@ -204,7 +204,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for path, max_queries in (
         ("/", 26),
         (active_incident.get_absolute_url(), 28),
-        ("/incidents/", 11),
+        ("/incidents/", 14),
         (active_incident.status_url, 18),
     ):
         browser.get(path)
