@@ -145,8 +145,6 @@ MARKS: dict[str, dict[str, Mark]] = {
     },
     "release": {
         "live": Mark("done", "success", "Live"),
-        "still_live": Mark("warning", "warning", "Still live"),
-        "unconfirmed": Mark("unknown", "warning", "Live, unconfirmed"),
         "rolling_out": Mark("progress", "progress", "Rolling out"),
         "stuck": Mark("warning", "danger", "Rollout stuck"),
         "rolled_back": Mark("failed", "danger", "Rolled back"),
