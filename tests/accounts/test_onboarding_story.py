@@ -121,7 +121,7 @@ def set_invitee_password(people: DemoUsers) -> None:
     expect(page.get_by_role("heading", level=1)).to_have_text("Welcome to Northwind")
     page.get_by_label("Password").fill(PASSWORD)
     page.get_by_role("button", name="Accept invitation").click()
-    expect(page.locator("#sidebar")).to_be_visible()
+    expect(page.locator(".tab-bar")).to_be_visible()
     assert fits_viewport_width(page)
     page.goto(f"{people.url}/rollbacks/")
     expect(page.get_by_text("No rollbacks yet")).to_be_visible()
