@@ -90,6 +90,7 @@ nav:
           - how-to/review-alerts.md
           - how-to/affected-environments.md
           - how-to/roll-back-a-migration.md
+          - how-to/roll-back.md
           - how-to/coordinated-rollback.md
           - how-to/hand-control-back-to-git.md
           - how-to/stopped-rollback.md

@@ -272,7 +272,7 @@ def _create_joint_approval(drafts: Sequence[MemberDraft]) -> JointApproval:
     Every approver sees its title, whatever their access, so it names a service only if all plans are for that service.
     """
     services = {member.proposal_input.environment.service for member in drafts}
-    subject = f"{len(services)} services" if len(services) > 1 else next(iter(services)).slug
+    subject = f"{len(services)} services" if len(services) > 1 else next(iter(services)).name
     title = f"Roll back {subject}"
     if len(drafts) > len(services):  # some service has several environments
         title += f" in {len(drafts)} environments"

@@ -4,15 +4,27 @@ from __future__ import annotations
 
 from django import template
 
-from apps.accounts.visibility import get_internal_visibility
+from apps.core.exceptions import ForbiddenError, NotFoundError
+from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.groups.views.progress import load_progress
+from apps.rollbacks.groups.views.pages import build_panel_context, get_progress_or_404, read_submitted_ballot
+from apps.rollbacks.views.panel import PanelOptions
 
 register = template.Library()
 
 
-@register.inclusion_tag("rollbacks/groups/_stages.html", takes_context=True)
+@register.inclusion_tag("rollbacks/groups/_panel.html", takes_context=True)
 def group_panel(context: template.RequestContext, group: RollbackGroup) -> dict[str, object]:
-    """Render the environments that the viewer may see. It must stay outside shared fragments."""
-    progress = load_progress(group.pk, get_internal_visibility(context["person"]))
-    return {"group": progress.group, "progress": progress}
+    """Like `rollback_panel`, for a coordinated rollback. It shows only the environments that the viewer may see."""
+    request = context["request"]
+    try:
+        progress = get_progress_or_404(request, group.pk)
+    except (ForbiddenError, NotFoundError):
+        return {}
+    group = progress.group
+    options = PanelOptions(get_survivor(group.incident).get_absolute_url(), group.plan_hash, is_embedded=True)
+    return {
+        **build_panel_context(request, progress, options),
+        "request": request,
+        "submitted": read_submitted_ballot(request, group),
+    }

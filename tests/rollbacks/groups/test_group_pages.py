@@ -146,16 +146,17 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
         2,
         2,
     )
-    assert context["ballot"]["losses"] == [("New carts are lost.", str(fleet.us))]
+    assert context["ballot"]["joint_request"].losses == ["New carts are lost."]
+    assert f"Only in {fleet.us}:</b> New carts are lost." in get_page(browser, url).text
     assert list_violations(get_page(browser, f"{url}progress/").content.decode()) == []
     assert get_next_step(browser, fleet).url == url
     assert browser.get(reverse("approvals:detail", args=[member.approval_request_id])).url == url
-    assert b'id="approve"' not in get_page(browser, member.get_absolute_url()).content
+    assert b"data-approve>" not in get_page(browser, member.get_absolute_url()).content
     assert browser.post(f"{member.get_absolute_url()}approval/", {"plan_hash": member.plan_hash}).url == url
 
     vote = {"plan_hash": group.plan_hash, "note": "Go", "confirm": context["ballot"]["confirm"]}
     response = browser.post(f"{url}approval/", vote)
-    assert (response.status_code, response.context["submitted"]["note"]) == (422, "Go")
+    assert (response.status_code, response.context["submitted"].note) == (422, "Go")
     vote["accepts"] = "New carts are lost."
     expire_recent_sign_in(browser)
     assert browser.post(f"{url}approval/", vote).url.startswith(reverse("account_reauthenticate"))
@@ -171,7 +172,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     host_polling.poll_now(fleet.us)
     assert b"data-stale-plans" in get_page(browser, url).content
     assert sign_in(fleet.rae).post(f"{url}plans/").url == url
-    assert get_page(browser, f"{url}controls/?plan_hash={vote['plan_hash']}").context["outdated_hash"]
+    assert get_page(browser, f"{url}controls/?plan_hash={vote['plan_hash']}").context["is_outdated"]
     assert browser.post(f"{url}approval/", vote).status_code == 409
 
 
@@ -233,12 +234,12 @@ def test_members_outside_the_viewers_access_are_only_counted(fleet, permission_c
     for suffix in ("", "progress/", "controls/"):
         response = browser.get(group.get_absolute_url() + suffix)
         assert response.status_code == status
-        hidden = (str(fleet.web), "web in", str(get_member(group, fleet.web).pk), fleet.incident.title, "Secret")
+        hidden = (str(fleet.web), str(get_member(group, fleet.web).pk), fleet.incident.title, "Secret")
         assert [text for text in hidden if text in response.content.decode()] == []
     page = browser.get(group.get_absolute_url()).content.decode()
     list_page = browser.get("/rollbacks/").content.decode()
-    assert ("api in eu and us" in list_page) == (status == 200)
-    assert "web in" not in list_page
+    assert ("api eu and us" in list_page) == (status == 200)
+    assert str(fleet.web) not in list_page
     assert ("data-hidden-members" in page) == (status == 200)
-    assert ("Roll back api in eu and us and 1 more environment" in page) == (status == 200)
+    assert ("Roll back api eu and us and 1 more environment" in page) == (status == 200)
     assert browser.post(f"{group.get_absolute_url()}cancellation/", {"reason": "Because"}).status_code == 403

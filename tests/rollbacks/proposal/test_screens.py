@@ -1,4 +1,4 @@
-"""Click counts, first-screen budgets and extreme data for the proposal forms."""
+"""Click counts, first-screen budgets and extreme data for the proposal forms and coordinated rollbacks."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from apps.deployments.models import Deployment, Service
 from apps.incidents.models import Incident
+from apps.rollbacks.engine import worker
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
@@ -70,7 +71,9 @@ def test_proposing_three_regions_from_the_overview_takes_three_clicks(fleet, pag
 
 def test_proposal_fits_the_first_screen(fleet, page):
     fleet.publish("lossy", LOSSY_HEADER)
-    Deployment.objects.filter(pk=fleet.web.live_id).update(migrations=[{"id": "0042_key", "kind": "additive"}])
+    Deployment.objects.filter(pk=fleet.web.live_id).update(
+        migrations=[{"id": "0042_key", "kind": "additive", "reversible": True}]
+    )
     page.goto(f"/rollbacks/new/?environment={fleet.web.pk}&playbook=lossy")
     selectors = (
         "#releases",
@@ -110,3 +113,42 @@ def test_forms_are_usable_with_long_names_and_sixty_steps(fleet, page):
         assert_usable_on_every_screen(page, page.get_by_role("button", name="Request approval"))
     page.goto("/rollbacks/new/")
     assert_usable_on_every_screen(page, page.locator("#found").get_by_role("link"))
+
+
+def test_coordinated_rollback_is_approved_and_retried_on_the_incident_page(fleet, page):
+    fleet.revision = fleet.publish("lossy", LOSSY_HEADER)
+    group = fleet.vote(fleet.propose(), fleet.cleo, accepts=["New carts are lost."], confirm="api, web")
+    incident_url = fleet.incident.get_absolute_url()
+    operator_cookies = page.context.cookies()
+    page.goto("about:blank")
+    page.context.clear_cookies()
+    sign_in_with_password(page, fleet.ava.email)
+    worker.write_heartbeat()
+    page.goto(incident_url)
+    approve_button = page.get_by_role("button", name="Approve rollback of")
+    expect(approve_button).to_be_in_viewport()
+    page.get_by_role("checkbox", name="I accept").check()
+    page.get_by_label("Type the service name").fill("api, web")
+    approve_button.click()
+    expect(page.get_by_label("Environments verified")).to_be_visible()
+    assert page.url.endswith(incident_url)
+
+    page.goto("about:blank")
+    page.context.add_cookies(operator_cookies)
+    fleet.reject_changes(fleet.web, status=401)
+    fleet.run(group)
+    worker.write_heartbeat()
+    page.goto(group.get_absolute_url())
+    retry_button = page.get_by_role("button", name="Retry")
+    assert_first_screen(page, retry_button, page.locator("[data-losses]"), max_words=200)
+    assert_accessible(page)
+    assert_usable_on_every_screen(page, retry_button)
+    page.goto(incident_url)
+    retry_button.click()
+    expect(retry_button).to_have_count(0)
+    assert page.url.endswith(incident_url)
+
+    fleet.run(group)
+    page.goto(group.get_absolute_url())
+    expect(page.locator("[data-result]")).to_contain_text("CR-1 succeeded")
+    expect(page.locator("[data-losses]")).to_contain_text("New carts are lost.")

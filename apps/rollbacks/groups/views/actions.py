@@ -21,7 +21,7 @@ from apps.core.forms import ReasonForm
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.groups.views.pages import get_first_member_or_404, render_page
+from apps.rollbacks.groups.views.pages import get_first_member_or_404, get_return_url, render_page
 from apps.rollbacks.views.forms import PlanVoteForm
 
 STALE_MESSAGE = (
@@ -41,14 +41,14 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
         return _render_with_error(request, pk, error_message, "note")
     if password_error := verify_inline_password(request):
         return _render_with_error(request, pk, f"{password_error} Your decision was not recorded.", "password")
-    require_recent_sign_in(request, next_url=group.get_absolute_url())
+    require_recent_sign_in(request, next_url=get_return_url(request, group))
     try:
         commands.submit_ballot(group, ballot, by=request.person)
     except StaleRequestError:
         return _render_with_error(request, pk, STALE_MESSAGE, status=409)
     except InvalidInputError as error:
         return _render_with_error(request, pk, error.message, str(error.extra.get("field", "")))
-    return redirect(group)
+    return redirect(get_return_url(request, group))
 
 
 @require_POST
@@ -62,7 +62,7 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
         advice = "To change a target or leave an environment out, withdraw this request and propose it again."
         return _render_with_error(request, pk, f"The plans were not updated. {error.message} {advice}")
     messages.success(request, "Plans updated. Previous approvals were cleared.")
-    return redirect(group)
+    return redirect(get_return_url(request, group))
 
 
 @require_POST
@@ -95,8 +95,8 @@ def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
 def _apply_control_action(request: Request, pk: UUID, action: Callable[..., RollbackGroup]) -> HttpResponse:
     group = _get_group_or_404(request, pk)
     reason = ReasonForm(request.POST).get_reason()
-    updated_group = action(group, by=request.person, reason=reason)
-    return redirect(updated_group)
+    action(group, by=request.person, reason=reason)
+    return redirect(get_return_url(request, group))
 
 
 def _render_with_error(request: Request, pk: UUID, message: str, field: str = "", status: int = 422) -> HttpResponse:

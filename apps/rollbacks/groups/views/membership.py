@@ -59,7 +59,7 @@ def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     if group.approved_at is None:
         lead = "No requests have been sent, so nothing will change."
         title = f"Withdraw {group.reference} for all {total} environments?"
-        return {**dialog, "title": title, "lead": lead, "keep": "Keep request"}
+        return {**dialog, "title": title, "lead": lead, "keep": "Keep request", "is_withdrawal": True}
 
     succeeded = [member for member in status.members if member.state == RollbackState.SUCCEEDED]
     outcomes = {

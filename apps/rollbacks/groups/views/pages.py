@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from uuid import UUID
 
 from django.http import HttpResponse, QueryDict, StreamingHttpResponse
@@ -13,15 +14,18 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import pop_pending_form
 from apps.accounts.requests import Request
-from apps.accounts.visibility import can_see, get_internal_visibility
+from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.visibility import get_internal_visibility
+from apps.approvals.ballot import Ballot
+from apps.approvals.views.forms import read_submitted_vote
 from apps.core.exceptions import NotFoundError
 from apps.incidents import streams
-from apps.incidents.page.situation import build_header_context
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
 from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
 from apps.rollbacks.groups.views.viewer_context import build_viewer_context
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.views.panel import PanelOptions
 from apps.timeline.live import stream
 
 
@@ -50,12 +54,21 @@ def group_controls(request: Request, pk: UUID) -> HttpResponse:
     The request includes the hash of the displayed plans. If they have changed since, voting is disabled.
     """
     progress = get_progress_or_404(request, pk)
-    viewed_hash = request.GET.get("plan_hash", "")
-    context = {
-        **build_viewer_context(request, progress),
-        "outdated_hash": "" if viewed_hash == progress.group.plan_hash else viewed_hash,
+    options = PanelOptions(
+        return_url=get_return_url(request, progress.group),
+        viewed_hash=request.GET.get("plan_hash") or progress.group.plan_hash,
+        is_embedded="embedded" in request.GET,
+        is_expanded="expanded" in request.GET,
+    )
+    return render(request, "rollbacks/groups/_viewer_partials.html", build_panel_context(request, progress, options))
+
+
+def build_panel_context(request: Request, progress: GroupProgress, options: PanelOptions) -> dict[str, object]:
+    """Return the context of `rollbacks/groups/_panel.html`."""
+    return {
+        **build_shared_context(progress, get_internal_visibility(request.person)),
+        **build_viewer_context(request, progress, options),
     }
-    return render(request, "rollbacks/groups/_viewer_partials.html", context)
 
 
 def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
@@ -63,35 +76,31 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
     # Live updates resume from this event. Read it before the page's data, so that no change in between is missed.
     cursor = stream.get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
-    incident = progress.group.incident
-    context: dict[str, object] = {
-        **build_shared_context(progress, get_internal_visibility(request.person)),
-        **build_viewer_context(request, progress),
+    group = progress.group
+    options = PanelOptions(get_return_url(request, group), group.plan_hash, is_expanded=bool(request.POST))
+    context = {
+        **build_panel_context(request, progress, options),
         "cursor": cursor,
         "error_field": error_field,
-        "strip": build_header_context(incident) if can_see(request.person, incident) else None,  # the incident header
         "services": list(dict.fromkeys(member.run.service for member in progress.members)),
+        "submitted": read_submitted_ballot(request, group, request.POST),
     }
-    if submitted := _get_submitted_approval(request, pk, progress.group):
-        context["submitted"] = submitted
     return render(request, "rollbacks/groups/detail.html", context, status=status)
 
 
-def _get_submitted_approval(request: Request, pk: UUID, group: RollbackGroup) -> dict[str, object] | None:
-    """Return the approval form's values from this POST, or from one that reauthentication interrupted, or None."""
-    approval_url = reverse("rollbacks:create_group_approval", args=[pk])
-    form: QueryDict | None = request.POST
-    if not form:
-        form = pop_pending_form(request, approval_url)
-    if not form:
-        return None
+def get_return_url(request: Request, group: RollbackGroup) -> str:
+    """Return the local page that a form was submitted from, or else the group's page."""
+    return get_next_url(request, default=group.get_absolute_url())
+
+
+def read_submitted_ballot(request: Request, group: RollbackGroup, data: QueryDict | None = None) -> Ballot:
+    """Return the approval form's values from `data`, or from a submission that reauthentication interrupted."""
+    data = data or pop_pending_form(request, reverse("rollbacks:create_group_approval", args=[group.pk]))
+    ballot = read_submitted_vote(data)
+    if data and data.get("plan_hash") == group.plan_hash:
+        return ballot
     # Accepted risks and the typed confirmation apply only to the plans that the user reviewed.
-    is_same_plan = form.get("plan_hash") == group.plan_hash
-    return {
-        "accepts": form.getlist("accepts") if is_same_plan else [],
-        "confirm": form.get("confirm", "") if is_same_plan else "",
-        "note": form.get("note", ""),
-    }
+    return replace(ballot, accepts=[], confirm="")
 
 
 def get_progress_or_404(request: Request, pk: UUID) -> GroupProgress:

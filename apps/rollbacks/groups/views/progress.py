@@ -189,6 +189,16 @@ class GroupProgress:
         return needing_operator + others
 
     @property
+    def outcome(self) -> str:
+        """The tone of a stopped or finished group: "done", "failed", "unknown", or "" if it was called off."""
+        if self.group.state == RollbackState.SUCCEEDED:
+            return "unknown" if any(member.failed_checks for member in self.members) else "done"
+        has_error = any(member.failure and member.failure.is_error for member in self.stopped)
+        if has_error or self.group.state == RollbackState.FAILED:
+            return "failed"
+        return "" if self.group.finished_at else "unknown"
+
+    @property
     def is_frozen(self) -> bool:
         """Whether a freeze on any member, even one that has ended, blocks the group."""
         return not self.group.finished_at and any(run.environment.freeze_switch.frozen for run in self.status.members)

@@ -131,6 +131,7 @@ def _render_form(
         **build_summary_context(submission, previews),
         "form": form,
         "add_form": add_form,
+        "single_url": proposal_origin.build_proposal_url(submission.environments[:1], **submission.origin_params),
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],
         "schema_verdicts": collect(previews, lambda preview: list_schema_verdicts(preview.plan)),
     }

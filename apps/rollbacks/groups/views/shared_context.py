@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 
-from django.db.models import Q
 from django.template.loader import render_to_string
 from django.utils import timezone
 
@@ -15,18 +16,15 @@ from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.models import Freeze
 from apps.incidents.labels import get_label
-from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
-from apps.incidents.page.timeline import Entry, build_entry
 from apps.incidents.streams import get_audience_visibility
+from apps.rollbacks.data_loss import LossStatus, list_loss_statuses
 from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
+from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
-from apps.rollbacks.progress.timeline import MAX_ENTRIES
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
-from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.live import stream
 from apps.timeline.models import Event
 
@@ -62,7 +60,9 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
         "review": None if group.approved_at else review.build_review(members, role_labels=role_labels),
         "code_changes": review.list_code_changes(members),
-        "entries": _list_entries(progress),
+        "losses": [loss.text for loss in collect(members, lambda member: member.plan["losses"])],
+        "risks": [risk.text for risk in collect(members, lambda member: member.plan.get("risks", []))],
+        "incurred_losses": _list_incurred_losses(members),
     }
 
 
@@ -110,17 +110,7 @@ def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
     ]
 
 
-def _list_entries(progress: GroupProgress) -> list[Entry]:
-    """Return the latest events of the group, and of its visible members and their approval requests."""
-    group = progress.group
-    runs = [member.run for member in progress.members]
-    # "question" is the stored subject kind of an approval request.
-    is_relevant = (
-        Q(subject_kind=get_subject_kind(type(group)), subject_id=str(group.pk))
-        | Q(subject_kind="rollback", subject_id__in=[str(run.pk) for run in runs])
-        | Q(subject_kind="question", subject_id__in=[str(run.approval_request_id) for run in runs])
-    )
-    events = Event.objects.for_incident(group.incident_id).filter(is_relevant, seq__isnull=False)  # committed ones
-    latest_events = events.exclude(kind__in=list_verbose_kinds()).order_by("-seq")[:MAX_EVENTS_READ]
-    merged_events = fold_member_events(latest_events, runs)  # one event for similar ones in several environments
-    return [build_entry(event) for event in merged_events[:MAX_ENTRIES]]
+def _list_incurred_losses(members: Sequence[MemberProgress]) -> list[LossStatus]:
+    """Return the data that was lost, or may have been, with the environments that lost it."""
+    items = collect(members, lambda member: list_loss_statuses(member.steps, member.plan))
+    return [replace(item.value, text=f"{item.value.text} ({item.label})") for item in items if item.value.is_possible]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from urllib.parse import urlencode
 
 from django.db.models import prefetch_related_objects
@@ -16,6 +17,7 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import joint_votes, self_approval
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
+from apps.approvals.views.forms import read_submitted_vote
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
@@ -27,28 +29,41 @@ from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.groups.views.shared_items import collect
+from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import RollbackState
+from apps.rollbacks.views.panel import DECISION_STATES, PanelOptions
 
 
-def build_viewer_context(request: Request, progress: GroupProgress) -> dict[str, object]:
+def build_viewer_context(request: Request, progress: GroupProgress, options: PanelOptions) -> dict[str, object]:
     """Return the viewer-specific context of a rollback group's page. It is rebuilt for each viewer on every event."""
     group = progress.group
     person = request.person
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
+    worker_count = count_live_workers()
+    ballot = _build_ballot(request, progress) if is_pending else {}
+    is_outdated = options.viewed_hash != group.plan_hash
+    can_vote = ballot.get("can_vote") and not is_outdated
     return {
-        "group": group,
-        "progress": progress,
-        "worker_count": count_live_workers(),
-        "ballot": _build_ballot(request, progress) if is_pending else None,
+        "panel": options,
+        "return_url": options.return_url,
+        "id_prefix": f"{group.reference}-{group.plan_hash[:8]}",  # so that a new plan starts with unchecked boxes
+        "cancel_id": f"cancel-{group.reference}" if options.is_embedded else "cancel",
+        "continue_id": f"continue-{group.reference}-{group.current_stage}",
+        "is_in_progress": group.state not in DECISION_STATES,
+        "is_outdated": is_outdated,
+        "can_approve": can_vote and worker_count and not progress.is_stale,
+        "can_reject": can_vote and ballot["can_reject"],
+        "worker_count": worker_count,
+        "ballot": ballot,
         "pending_requests": _list_pending_requests(progress) if is_pending else [],
         "actions": get_controls(person, progress.status),
         "freeze_url": _get_freeze_url(person, progress),
         "cancel_dialog": build_cancel_dialog(progress.status),
         "choices": _build_choices(person, progress) if group.state == RollbackState.NEEDS_OPERATOR else None,
         "propose_again": find_proposal_for_remaining(person, progress),
-        "submitted": {"accepts": [], "confirm": "", "note": ""},  # the approval form's initial values
+        "submitted": read_submitted_vote(None),
     }
 
 
@@ -106,7 +121,6 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     existing_votes = (vote for approval in approval_requests for vote in approval.votes.all())
     has_voted = any(vote.person_id == person.pk for vote in existing_votes)
     needs_sign_in = bool(vote_scope.permission) and not has_recent_sign_in(request)
-    needs_acknowledgement = bool(vote_scope.confirm or vote_scope.losses or vote_scope.risks)
     if progress.is_stale:
         status_text = "The plans are out of date. The requester must update them."
     elif has_voted:
@@ -124,29 +138,42 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
         "dependents": _list_dependent_names(person, progress) if vote_scope.permission else [],
         "confirm": vote_scope.confirm,  # the text that the viewer must type, if any
         "reauth_methods": get_methods(request.user) if needs_sign_in else None,
-        "needs_input": needs_sign_in or needs_acknowledgement,
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
-        "deadline_request": min(approval_requests, key=lambda approval: approval.current_deadline),
+        "joint_request": _build_joint_request(progress, vote_scope),
+        "approver_names": _format_approver_names(progress),
     }
 
 
 def _build_coverage_context(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> dict[str, object]:
-    """Return the environments that the viewer's decision covers, and each data loss and risk with where it applies."""
+    """Return the environments that the viewer's decision covers."""
     members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    warnings = collect(members, _list_losses_and_risks)
-    environments_by_warning = {warning.value: warning.label for warning in warnings}
     environments = [member.run.environment for member in members]
     return {
         "covered_count": len(vote_scope.requests),
         "covered_environments": format_environments(environments, len(vote_scope.requests)),
-        "losses": [(loss, environments_by_warning.get(loss, "")) for loss in vote_scope.losses],
-        "risks": [(risk, environments_by_warning.get(risk, "")) for risk in vote_scope.risks],
     }
 
 
-def _list_losses_and_risks(member: MemberProgress) -> list[str]:
-    return [*member.plan["losses"], *member.plan.get("risks", ())]
+def _build_joint_request(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> ApprovalRequest:
+    """Return a copy of the most urgent request that stands for all of them in the approval panel. Never save it."""
+    members = progress.members
+    requests = [member.run.approval_request for member in members]
+    joint_request = copy(min(requests, key=lambda request: request.current_deadline))
+    joint_request.content_hash = progress.group.plan_hash
+    if vote_scope.permission:
+        joint_request.losses = list(vote_scope.losses)
+        joint_request.risks = list(vote_scope.risks)
+    else:
+        joint_request.losses = [loss.text for loss in collect(members, lambda member: member.plan["losses"])]
+        joint_request.risks = [risk.text for risk in collect(members, lambda member: member.plan.get("risks", []))]
+    return joint_request
+
+
+def _format_approver_names(progress: GroupProgress) -> str:
+    votes = (vote for member in progress.members for vote in member.run.approval_request.votes.all())
+    names = sorted({vote.person.name for vote in votes if not vote.withdrawn_at})
+    return join_names(names, "and") if names else ""
 
 
 def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
@@ -201,8 +228,13 @@ def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]
     """Return the context for deciding whether to start the next stage after one of the group's rollbacks stopped."""
     status = progress.status
     awaiting_operator = [member for member in progress.stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
+    stuck = [member for member in awaiting_operator if member.failure]
+    # A step's buttons do not name their environment, so they are shown only if no other one has stopped.
+    failure = stuck[0].failure if stuck and len(progress.stopped) == 1 else None
+    step_options = list_options(stuck[0].run, failure.step, person) if failure else []
     return {
-        "stuck": [member for member in awaiting_operator if member.failure],
+        "stuck": stuck,
+        "step_options": [option for option in step_options if not option.why_not],
         "next_stage": status.group.current_stage + 1 if status.is_blocked else None,
         # The person must be authorised, and the group's state must allow it. A denial is falsy and has a reason.
         "continue_permission": permissions.may_control(person, status) and permissions.can_continue(status),
