@@ -159,3 +159,22 @@ def test_long_names_and_many_steps_leave_the_actions_reachable(scenario: Scenari
     assert_usable_on_every_screen(page, page.get_by_role("button", name=re.compile("^Approve")))
     open_as(page, scenario.rae, scenario.approve(rollback).get_absolute_url())
     assert_usable_on_every_screen(page, get_button(page, "Cancel rollback"))
+
+
+def test_rollback_is_rejected_and_retried_on_the_incident_page(scenario: Scenario, page: Page) -> None:
+    incident_url = scenario.incident.get_absolute_url()
+    rejected = propose_steps(scenario, 1)
+    open_as(page, scenario.ava, incident_url)
+    get_button(page, "Reject").click()
+    page.get_by_label("Reason for rejecting").fill("The flags are enough")
+    get_button(page, "Reject request").click()
+    expect(page.locator("[data-ballot]")).to_have_count(0)
+    rejected.refresh_from_db()
+    assert rejected.state == "rejected"
+    assert page.url.endswith(incident_url)
+
+    run_into_fault(scenario, publish_playbook(scenario, "A"), "A", "500", max_attempts=1)
+    open_as(page, scenario.rae, incident_url)
+    get_button(page, "Retry step 2").click()
+    expect(get_button(page, "Pause")).to_be_visible()
+    assert page.url.endswith(incident_url)
