@@ -49,9 +49,6 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     awaits_votes = approval_request.state == ApprovalState.OPEN and bool(slots)
     state_badge = STATE_BADGES.get(approval_request.state, approval_request.state)
     rule_explanation = approval_request.rule.get("because", "")
-    all_needed_label = ""
-    if len(slots) > 1:
-        all_needed_label = "both required" if len(slots) == 2 else "all required"
 
     return {
         "approval_request": approval_request,
@@ -60,11 +57,9 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
         "approval_count": len(approvals),
         "approver_names": join_names([vote.person.name for vote in approvals], "and") if approvals else "",
         "needed": len(slots),
-        "all_needed": all_needed_label,
         "requester": approval_request.requester,
         "mark": state_badge,
         "has_substitutes": any(slot.substitutes for slot in slots),
-        "rule": rule_explanation,
         "rule_sentences": _split_explanation(rule_explanation or approval_request.rule_reason),
         "involved": involvement.format_involvement(approval_request),
         "escalation_levels": list_escalation_levels(approval_request, names_by_role),

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import timedelta
 from typing import Any, NamedTuple
 
 from django.db.models import QuerySet, prefetch_related_objects
@@ -41,7 +42,7 @@ from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.planning.title import build_run_title, can_change_release
-from apps.rollbacks.progress.chart import build_chart
+from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
     estimate_duration,
@@ -63,6 +64,9 @@ from apps.rollbacks.states import (
 )
 from apps.timeline.live import stream
 from apps.timeline.models import Event
+
+CHART_LEAD_IN = timedelta(minutes=5)
+MIN_CHART_POINTS = 5
 
 
 @dataclass(frozen=True)
@@ -124,7 +128,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     )
     return {
         **status,
-        "chart": chart,
+        "chart": _zoom_to_run(chart, rollback),
         "maintenance_window": find_window(suspect) if is_awaiting_votes else None,
         "steps": step_rows,
         "approval_card": approval_card,
@@ -178,6 +182,15 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         **blockers.context,
         **phase_context,
     }
+
+
+def _zoom_to_run(chart: ChartData, rollback: Rollback) -> ChartData:
+    """Start the chart shortly before the run, so that its effect is visible in a long incident."""
+    if rollback.approved_at is None:
+        return chart
+    start = rollback.approved_at - CHART_LEAD_IN
+    points = [(at, percent) for at, percent in chart.points if at >= start]
+    return replace(chart, points=points) if len(points) >= MIN_CHART_POINTS else chart
 
 
 def _load_card(rollback: Rollback) -> dict[str, Any]:
