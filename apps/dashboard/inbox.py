@@ -77,8 +77,8 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
     if can_see_internal(person):
         urgent_tasks += _iter_stopped_rollbacks(overview, person)
         urgent_tasks += _iter_pages(overview, person)
-        tasks += _iter_unhealthy_environments(overview, person)
         tasks += _iter_bad_releases(overview, person)
+        tasks += _iter_unhealthy_environments(overview, person)
         tasks += _iter_updates(overview, person)
         tasks += _iter_readiness_problems(overview, person)
         tasks += _iter_deadlines(overview)
@@ -170,7 +170,9 @@ def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator
 def _iter_bad_releases(overview: Overview, person: Person) -> Iterator[Task]:
     """Yield a task for each bad release that is live in production and is not being rolled back there."""
     rows_by_release: dict[UUID, list[EnvironmentRow]] = defaultdict(list)
-    for row in _list_production_rows(overview):
+    production_rows = _list_production_rows(overview)
+    incidents_first = sorted(production_rows, key=lambda row: row.environment.pk not in overview.affected_ids)
+    for row in incidents_first:
         live = row.summary.live
         needs_rollback = row.summary.live_fault and not row.rollback
         if live and needs_rollback and _has_permission(person, PROPOSE, row.environment):

@@ -71,6 +71,8 @@ def test_service_page_opens_on_the_failing_check(settings, regions, commander, s
         verification = page.locator(f"#verification-{eu.pk}")
         assert_first_screen(page, page.locator("#release-matrix"), roll_back, verification, fix, max_words=220)
         assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        expect(page.locator(f"#matrix-{us.pk} strong")).to_be_in_viewport()  # shows that the matrix scrolls
 
         page.get_by_role("navigation", name="Environment").get_by_role("link", name="us").click()
         expect(page.locator(f"#readiness-{us.pk}")).to_be_visible()

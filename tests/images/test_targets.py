@@ -88,7 +88,9 @@ def test_older_release_becomes_the_default_everywhere(shop, release, registry, r
     assert sorted(shop.check_images()) == ["at_risk", "ready"]
     assert shop.check_readiness()["state"] == "at_risk"
     assert resolve_target(shop.environment, None, query_host=False, allow_unverified=False).version == "1.0.0"
-    assert "1.1.0" not in shop.get_page("/services/")
+    services_page = shop.get_page("/services/")
+    assert ">1.0.0<" in services_page
+    assert ">1.1.0<" not in services_page
     assert shop.propose().json()["target"]["version"] == "1.0.0"
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from tests.truth.world import ProductionState
 
 HEALTHY_RE = re.compile(r">\s*Healthy\s*<")
-LIVE_VERSION_RE = re.compile(r"data-live[^>]*>([^<]+)<")
+LIVE_VERSION_RE = re.compile(r"data-live>([^<]+)<")
 
 
 @dataclass(frozen=True)
