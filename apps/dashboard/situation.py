@@ -121,7 +121,7 @@ class Situation:
 
     @cached_property
     def current_run(self) -> Rollback | None:
-        """A run of the most urgent unfinished rollback, or of the latest one if it ended early or is being monitored."""
+        """A run of the most urgent unfinished rollback, or of the latest if it ended early or is being monitored."""
         if self.unfinished_runs:
             return self.unfinished_runs[0]
         run = incident_progress.get_latest_run(self.incident, related="group") if self.runs else None
