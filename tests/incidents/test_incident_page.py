@@ -101,9 +101,7 @@ def test_pages_show_one_error_rate_with_its_sample(browser_for, ian, environment
     )
     browser = browser_for(ian)
     for path in ("/", incident.get_absolute_url()):
-        html = re.sub(
-            r'<details class="as-table">.*?</details>', "", browser.get(path).content.decode(), flags=re.DOTALL
-        )
+        html = re.sub(r"<desc.*?</desc>", "", browser.get(path).content.decode(), flags=re.DOTALL)
         assert set(re.findall(r"\d+\.\d+%", re.sub(r"<[^>]*>", " ", html))) == {"34.7%"}
     assert "25 of 72 requests in 1 min" in html
 

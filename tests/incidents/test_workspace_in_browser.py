@@ -13,6 +13,7 @@ from apps.checklists.lifecycle import create_checklist
 from apps.deployments.models import Service
 from apps.incidents import notes
 from apps.incidents.scope import add_environments
+from apps.rollbacks.engine import worker
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
@@ -31,6 +32,13 @@ __all__ = ["scenario"]
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 LIVE_TIMEOUT_MS = 15_000
+
+
+@pytest.fixture
+def live_worker(scenario, monkeypatch):
+    """Approval needs a worker. This one's heartbeat never expires."""
+    worker.write_heartbeat()
+    monkeypatch.setattr(worker, "get_live_workers", worker.Worker.objects.all)
 
 
 @contextmanager
@@ -56,7 +64,7 @@ def assert_accessible(page):
         assert list_accessibility_issues(page) == []
 
 
-def test_approval_fits_the_first_screen(settings, scenario):
+def test_approval_fits_the_first_screen(settings, scenario, live_worker):
     record_probe_round(scenario.environment, failures=7)
     notes.add_note(scenario.incident, by=scenario.rae, text="Errors began after the release.")
     scenario.propose()
@@ -71,7 +79,7 @@ def test_approval_fits_the_first_screen(settings, scenario):
         assert_first_screen(page, heading, approve, page.get_by_text("35% errors"), max_words=110)
 
 
-def test_rollback_is_approved_and_followed_in_place(settings, scenario):
+def test_rollback_is_approved_and_followed_in_place(settings, scenario, live_worker):
     def propose_with_one_approval():
         run = scenario.propose(ONLY_HOSTING)
         vote_on_run(run, Ballot("approve", run.plan_hash), by=scenario.cleo)
@@ -81,8 +89,8 @@ def test_rollback_is_approved_and_followed_in_place(settings, scenario):
         draft = page.get_by_role("textbox", name="Message")
         draft.fill("Checking the logs")
         run = call_in_thread(propose_with_one_approval)
-        page.get_by_role("button", name=re.compile("^Approve")).click()
-        page.wait_for_load_state()
+        with page.expect_navigation():
+            page.get_by_role("button", name=re.compile("^Approve")).click()
         fold = page.locator(f"#fold-rollback-{run.pk}")
         fold.locator("summary").click()
         expect(fold.locator("li").first).to_be_visible()
