@@ -59,17 +59,13 @@ def _build_proposal_step(incident: Incident, rollback_target: Target, health: He
     if incident.state == IncidentState.MONITORING:
         text = f"The service is still failing after the last change. {text}"
     return NextStep(
-        f"Roll back {_format_environment(incident.environment)} to {version}?",
+        f"Roll back {incident.environment} to {version}?",
         text,
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
         action="Roll back",
         icon="undo-2",
         target=rollback_target,
     )
-
-
-def _format_environment(environment: Environment) -> str:
-    return f"{environment.service.name} {environment.name}"
 
 
 def _get_remaining_environment_step(incident: Incident, person: Person | None, health: Health) -> NextStep | None:
@@ -106,9 +102,9 @@ def _get_remaining_environment_step(incident: Incident, person: Person | None, h
     next_environment = remaining[0]
     step = NextStep(
         title,
-        f"Roll back {_format_environment(next_environment)}, or mark it as recovered.",
+        f"Roll back {next_environment}, or mark it as recovered.",
         url=f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={next_environment.pk}",
-        action=f"Roll back {_format_environment(next_environment)}",
+        action=f"Roll back {next_environment}",
         icon="undo-2",
     )
     return _restrict_to_permitted(person, PROPOSE, next_environment, step)

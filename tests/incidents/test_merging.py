@@ -158,7 +158,7 @@ def test_unfinished_rollback_blocks_merge_and_finished_one_stays_reachable(scena
         advance(rollback)
     merging.merge(scenario.incident, other, by=scenario.rae)
     browser = browser_for(scenario.rae)
-    assert browser.get(other.get_absolute_url()).context["rollbacks"] == [(rollback, [rollback])]
+    assert browser.get(other.get_absolute_url()).context["situation"].rollbacks == [rollback]
     assert browser.get(reverse("rollbacks:detail", args=[rollback.pk])).status_code == 200
     runs = api_client_for(scenario.rae).get("/rollbacks", incident=str(other.pk)).json()["items"]
     assert [run["id"] for run in runs] == [str(rollback.pk)]

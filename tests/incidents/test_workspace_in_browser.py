@@ -80,6 +80,8 @@ def test_approval_fits_the_first_screen(settings, scenario, live_worker):
 
 
 def test_rollback_is_approved_and_followed_in_place(settings, scenario, live_worker):
+    scenario.waits = True  # fast-forwarding uses a connection that belongs to the main thread
+
     def propose_with_one_approval():
         run = scenario.propose(ONLY_HOSTING)
         vote_on_run(run, Ballot("approve", run.plan_hash), by=scenario.cleo)

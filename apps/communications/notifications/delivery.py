@@ -329,9 +329,11 @@ def _record_delivery_event(notification: Notification, event_kind: EventKind, re
 
 
 def _describe_recipient(notification: Notification) -> str:
-    """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano via Resend"."""
+    """Describe the recipient and transport, such as "Slack (#incidents)" or "Mia Castellano via Resend"."""
     transport = get_transport_label(notification)
     recipient = get_recipient_label(notification)
     if notification.person:
         return f"{recipient} via {transport}"
-    return " ".join(label for label in (transport, recipient) if label)
+    if transport and recipient:
+        return f"{transport} ({recipient})"
+    return transport or recipient
