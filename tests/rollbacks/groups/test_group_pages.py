@@ -110,7 +110,7 @@ def test_proposal_form_offers_releases_that_only_the_host_lists(fleet, monkeypat
 
     target_field = f"{fleet.eu.pk}-target"
     response = browser.post(NEW_URL, build_form_data(fleet, response, **{target_field: "dpl_unknown"}))
-    assert [list(member.errors) for member in response.context["form"].members] == [[], ["target"]]
+    assert [list(member.errors) for member in response.context["form"].selected] == [[], ["target"]]
 
     playbook_fields = {f"{environment.pk}-playbook": "hosting" for environment in (fleet.web, fleet.eu)}
     data = build_form_data(fleet, response, **playbook_fields, **{target_field: "dpl_eu0", checkbox: ""})
