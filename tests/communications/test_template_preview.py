@@ -90,12 +90,12 @@ def test_every_placeholder_has_a_sample_unless_the_playbook_must_set_it(environm
 def test_form_previews_input_as_text_without_saving(draft, amy, action):
     form_data = {"operation": action, "audience": "public", "text": "<b>{inputs.impact}</b>"}
     response = browser_for(amy).post("/message-templates/?playbook=back", form_data)
-    assert response.content.decode().count("&lt;b&gt;(sample Impact)&lt;/b&gt;") == 3
+    assert response.content.decode().count("&lt;b&gt;[Impact]&lt;/b&gt;") == 3
     draft.refresh_from_db()
     assert draft.content == CONTENT
 
 
-@pytest.mark.parametrize(("path", "expected_text"), [("", "Expect (sample Impact)."), ("steps/1/", "Back to v2.30.4.")])
+@pytest.mark.parametrize(("path", "expected_text"), [("", "Expect [Impact]."), ("steps/1/", "Back to v2.30.4.")])
 def test_yaml_tab_and_message_step_have_previews(draft, amy, path, expected_text):
     html = browser_for(amy).get(f"/playbooks/back/draft/{path}").content.decode()
     assert expected_text in html
@@ -105,7 +105,7 @@ def test_yaml_tab_and_message_step_have_previews(draft, amy, path, expected_text
 def test_api_previews_with_the_playbook_inputs(draft, amy):
     client = api_client_for(amy, "write")
     body = client.post(API_URL, {"text": "{inputs.impact}", "playbook": "back"}, "application/json").json()
-    assert "(sample Impact)" in body["renderings"][0]["text"]
+    assert "[Impact]" in body["renderings"][0]["text"]
     assert body["placeholders"][0]["text"] == "{inputs.impact}"
 
 

@@ -158,7 +158,8 @@ def build_sample_values(organisation: Organisation, definition: Definition) -> d
 
 
 def _get_sample_input(playbook_input: Input) -> object:
-    return playbook_input.default or next(iter(playbook_input.choices), f"(sample {playbook_input.title})")
+    short_title = playbook_input.title.partition(" (")[0]
+    return playbook_input.default or next(iter(playbook_input.choices), f"[{short_title}]")
 
 
 def list_placeholders(definition: Definition | None) -> list[Placeholder]:
