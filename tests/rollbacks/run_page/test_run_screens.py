@@ -133,7 +133,7 @@ def test_running_and_finished_run_fit_their_budgets(scenario: Scenario, page: Pa
     expect(page.locator("[role=log]")).to_have_count(0)
     page.locator("[data-step='1'] summary").click()
     page.locator("[data-step='2']").scroll_into_view_if_needed()
-    expect(page.get_by_role("log")).to_contain_text("POST")
+    expect(page.get_by_role("log")).to_contain_text("GET")
     assert_accessible(page)
 
 
