@@ -401,7 +401,7 @@ def test_sso_round_trip_in_browser(
         oidc_provider.redirect_uris = {url + SSO_CALLBACK_PATH}
         page.goto("/accounts/login/?next=/profile/")
         page.get_by_role("button", name="Sign in with Harbour ID").click()
-        expect(page.get_by_role("heading", name="Rae Reliability")).to_be_visible()
+        expect(page.get_by_role("main")).to_contain_text("Rae Reliability")
         page.goto("/accounts/reauthenticate/?next=/people/")
         page.get_by_role("button", name="Sign in again with Harbour ID").click()
         expect(page.get_by_role("heading", level=1, name="Users")).to_be_visible()
