@@ -10,13 +10,3 @@ document.addEventListener("click", async (event) => {
   if (dialog) dialog.showModal();
   else location.assign(link.href);
 });
-
-// An anchor that names such a link, such as #resolve, opens its dialog once.
-for (const eventName of ["load", "hashchange"]) {
-  addEventListener(eventName, () => {
-    const link = document.getElementById(location.hash.slice(1));
-    if (!link?.matches("a[data-dialog-link]")) return;
-    history.replaceState(null, "", location.pathname + location.search);
-    link.click();
-  });
-}
