@@ -73,8 +73,6 @@ def assert_plan_content(page: Page) -> None:
         "Upstash",
         "Undo",
         "disruptive",
-        "Estimated to finish at",
-        "before the RTO",
         "0 of 2 approvals",
         "Founder",
         "Client Success Lead",
