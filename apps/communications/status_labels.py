@@ -68,7 +68,6 @@ ALL_OPERATIONAL = "All systems operational"
 OVERALL_STATUS_LABELS = {**PARTS, "maintenance": "Maintenance in progress", "unknown": "Status unknown"}
 TWO_COMPONENTS = "{} and {}"
 MANY_COMPONENTS = "{count} of {total} components"
-ALL_THE_TIME = "no downtime"
 
 # Incident status page.
 NEXT_UPDATE = "Next update"

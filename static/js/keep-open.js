@@ -11,7 +11,7 @@
 
   // The vote form is re-rendered when others vote or a worker recovers. Save its input, keyed by the hash of the displayed plan.
   const savedValues = new Map();
-  const BALLOT = ":is(#rb-vote, [data-ballot])";
+  const BALLOT = "[data-ballot]";
   const getPlanHash = (field) => field.closest(BALLOT).querySelector("[name=plan_hash]")?.value;
   const getFieldKey = (field) => [getPlanHash(field), field.id, field.type === "checkbox" ? field.value : ""].join(" ");
   const saveValue = (field) => savedValues.set(getFieldKey(field), field.type === "checkbox" ? field.checked : field.value);

@@ -7,7 +7,15 @@ from tests.conventions.sources import ROOT
 CSS = "".join(path.read_text() for path in (ROOT / "static/css").glob("*.css"))
 SELECTORS = re.sub(r"/\*.*?\*/|\{[^{}]*\}", " ", CSS, flags=re.DOTALL)
 DEFINED_CLASSES = set(re.findall(r"\.([a-z][\w-]*)", SELECTORS))
-COMPUTED_PREFIXES = ("status-", "badge-", "banner-", "severity-", "series-", "outcome-")  # completed by a variable
+COMPUTED_PREFIXES = (
+    "status-",
+    "badge-",
+    "banner-",
+    "severity-",
+    "series-",
+    "outcome-",
+    "htmx-",
+)  # completed by a variable
 
 
 def list_literal_classes(template):

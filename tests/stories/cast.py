@@ -87,10 +87,11 @@ class DemoUsers:
     def token(self, role: str, *, team: str = TEAM) -> str:
         """Create an API token on the user's profile page and return it."""
         with self.open(role, "/profile/", team=team) as page:
-            page.get_by_label("Token name").fill("stories")
-            for checkbox in page.get_by_role("checkbox").all():
-                checkbox.check()
             page.get_by_role("button", name="Create token").click()
+            page.get_by_label("Token name").fill("stories")
+            for checkbox in page.get_by_role("dialog").get_by_role("checkbox").all():
+                checkbox.check()
+            page.get_by_role("dialog").get_by_role("button", name="Create token").click()
             return page.locator("[data-token]").inner_text().strip()
 
     def forget(self, *patterns: str) -> None:

@@ -32,7 +32,7 @@ def test_rollback_flow_from_alert_to_roll_forward(cast: DemoUsers, demo: Demo) -
     marker_check = mark_document(commander)
     demo.stall_propagation()
     approve(client_success)
-    expect(founder.locator("[data-ballot]")).to_contain_text("approval 2 of 2")
+    expect(founder.locator("[data-ballot]")).to_contain_text("Your approval starts the rollback.")
     approve(founder)
     wait_for_state(founder, "queued", "running")
     for phone in (founder, client_success):
@@ -72,12 +72,12 @@ def assert_plan_content(page: Page) -> None:
         "Vercel",
         "Upstash",
         "Undo",
-        "disruptive",
+        "Disruptive",
         "0 of 2 approvals",
         "Founder",
         "Client Success Lead",
         "Due in",
-        "Data loss window: since",
+        "will stop working",
     ):
         expect(content).to_contain_text(expected_text)
     with page.expect_request(re.compile("/plan/$")) as request_info:

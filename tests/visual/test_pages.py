@@ -194,9 +194,9 @@ def test_approval_form_input_survives_rerender_unless_plan_changes(open_gallery_
     page.evaluate(
         """() => {
           const section = document.createElement("section");
-          section.innerHTML = '<div id="rb-vote"></div>';
+          section.innerHTML = '<div id="ballot" data-ballot></div>';
           document.querySelector("main").append(section);
-          window.rerender = (loss, plan = "a1") => (document.getElementById("rb-vote").innerHTML =
+          window.rerender = (loss, plan = "a1") => (document.getElementById("ballot").innerHTML =
             `<input type="checkbox" id="test-checkbox" value="${loss}" aria-label="test checkbox">
              <input id="test-input" aria-label="test input"><input type="hidden" name="plan_hash" value="${plan}">`);
           window.rerender("links");

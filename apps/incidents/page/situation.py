@@ -1,10 +1,8 @@
-"""Facts that an incident's pages share: the suspect release, the rollback target, the recovery time and the header."""
+"""Facts that an incident's pages share: the suspect release, the rollback target and the recovery time."""
 
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-
-from django.utils import timezone
 
 from apps.deployments.targets import candidates
 from apps.deployments.targets.candidates import Suspect, Target
@@ -55,27 +53,6 @@ def find_rollback_target(incident: Incident) -> Target | None:
     """Return the target that a proposal would default to. One query; calls no provider."""
     targets = candidates.list_targets(incident.environment, incident.started_at, query_host=False)
     return candidates.select_default(targets)
-
-
-def build_header_context(incident: Incident, current_tab: str = "") -> dict[str, object]:
-    """Return the context for `parts/_strip.html`, the header of all incident pages. The service must be loaded."""
-    return build_header(incident, current_tab, recovered_at=get_recovered_at(incident))
-
-
-def build_header(incident: Incident, current_tab: str, *, recovered_at: datetime | None) -> dict[str, object]:
-    """Return the incident header's template context, with a countdown to the recovery deadline. Runs no query."""
-    deadline = get_recovery_deadline(incident)
-    is_counting_down = incident.resolved_at is None and timezone.now() < deadline and recovered_at is None
-    return {
-        "severity": incident.severity,
-        "title": incident.title,
-        "since": incident.started_at,
-        "until": deadline if is_counting_down else None,
-        "incident_url": incident.get_absolute_url(),
-        "timeline_url": f"{incident.get_absolute_url()}timeline/",
-        "status_url": incident.status_url,
-        "current": current_tab,
-    }
 
 
 def format_error_rate(percent: float | None) -> str:
