@@ -18,5 +18,5 @@ def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: A
     assert {"incident", *keys} <= set(stream.RENDERERS)
     for name, renderer in stream.RENDERERS.items():
         if renderer.render and name != "rollback-group":  # checked in tests/rollbacks/groups/test_group_pages.py
-            audience = "|" if name == "service" else "inside"  # both mean unrestricted, internal visibility
+            audience = "||" if name == "service" else "inside"  # both mean unrestricted, internal visibility
             assert list_violations(renderer.render(str(keys.get(name, scenario.incident.pk)), audience)) == [], name

@@ -65,7 +65,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     commander.goto(f"{demo.url}{path}follow-ups/")
     complete_checklist_together(cast, commander, f"{path}?tab=follow-ups")
     commander.goto(f"{demo.url}{path}timeline/")
-    for expected_text in (f"Omar Haddad completed: {LOGIN}", f"Marcus Reyes marked as not applicable: {PDF}"):
+    for expected_text in (f"Omar Haddad completed “{LOGIN}”", f"Marcus Reyes marked “{PDF}” as not applicable"):
         expect(commander.locator("main")).to_contain_text(expected_text)
 
 
