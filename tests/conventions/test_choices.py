@@ -61,6 +61,8 @@ EXEMPT_FIELDS = {
     "ServiceTokenForm.scopes": "shares the operation for personal tokens, which rejects the other scopes",
     "TimelineFilterForm.group": "the API returns the whole timeline",
     "ComposerForm.audience": "combines the operations for notes and updates",
+    "MessageForm.audience": "the API edits message templates as part of a playbook's YAML",
+    "OperationForm.operation": "the button that submitted the message template editor",
     "DetailsForm.time_zone": "profile page only",
     "NotificationSettingsForm.channels": "profile page only",
     "ConnectionRoleForm.role": "initial setup only",

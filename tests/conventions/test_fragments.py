@@ -14,6 +14,7 @@ __all__ = ["scenario"]
 def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: Any) -> None:
     # The object that each stream renders; all others render the incident.
     keys = {"now": scenario.organisation.pk, "rollback": scenario.propose().pk}
+    keys["stakeholder-home"] = scenario.organisation.pk
     keys["service"] = scenario.environment.service_id
     assert {"incident", *keys} <= set(stream.RENDERERS)
     for name, renderer in stream.RENDERERS.items():

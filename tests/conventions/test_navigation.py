@@ -29,7 +29,7 @@ def find_mismatches(path: str, html: str) -> Iterator[str]:
     breadcrumbs = BREADCRUMBS_RE.search(html)
     if page := MENU_PAGES.get(path):
         headings = [get_text(heading) for heading in HEADING_RE.findall(html)]
-        if headings != [page.heading]:
+        if path != "/" and headings != [page.heading]:  # `full_text` masks the path, which for "/" breaks the tags
             yield f"the menu says “{page.heading}”, the heading {headings}"
         if breadcrumbs:
             yield "a menu page has tabs, not breadcrumbs"

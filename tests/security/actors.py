@@ -121,7 +121,7 @@ def _send(route: Route, path: str, body: Any, query: Any, headers: Mapping[str, 
     if route.is_api:
         content_type = "application/json"
         return CLIENT.generic(route.method, path, json.dumps(body), content_type=content_type, headers=headers)
-    return CLIENT.post(path, body, headers=headers)
+    return CLIENT.post(path, body, query_params=query, headers=headers)
 
 
 def _fill_placeholders(template: Any, resources: Mapping[str, Any]) -> Any:
