@@ -18,6 +18,7 @@ from apps.deployments.targets.eligibility import TargetStatus
 from apps.detection.verification.models import ReleaseObservation
 from apps.incidents.health import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
+from apps.rollbacks.declaration import get_proposal_url
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES, RollbackState
 
@@ -39,7 +40,7 @@ class EnvironmentRow:
         """Where Roll back leads. A release that was already rolled back elsewhere joins that rollback's incident."""
         if self.summary.live_fault == TargetStatus.ROLLED_BACK:
             return reverse("rollbacks:for_environment", args=[self.environment.pk])
-        return reverse("rollbacks:new", query={"environment": str(self.environment.pk)})
+        return get_proposal_url(self.environment.pk, self.summary.live)
 
 
 def list_unfinished_rollbacks(organisation_id: UUID, visibility: Visibility) -> list[Rollback]:

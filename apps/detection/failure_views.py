@@ -36,7 +36,10 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
 
 @require_POST
 def create_rollback(request: Request, deployment_id: UUID) -> HttpResponse:
-    """Propose the rollback, or continue in the proposal form if it needs a choice."""
+    """Propose the rollback, or continue in the proposal form if it needs a choice.
+
+    This is a released route. Pages link to the proposal form instead, which shows data loss first.
+    """
     deployment = _get_deployment_or_404(request, deployment_id)
     try:
         result = one_click_rollback.propose_rollback(deployment, by=request.person)

@@ -12,12 +12,13 @@ from typing import Any, Protocol
 from uuid import UUID
 
 from django.db.models import QuerySet
+from django.urls import reverse
 from django.utils import timezone
 from django.utils.text import Truncator
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models import Environment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident, Severity
 
@@ -49,6 +50,14 @@ def register_alert_source(source: AlertSource) -> None:
 
 def get_visible_alerts(person: Person) -> QuerySet[Any]:
     return _alert_sources[0](person)
+
+
+def get_proposal_url(environment_id: UUID, live: Deployment | None) -> str:
+    """Return the URL of the proposal form, with the playbook that the live deployment was registered with."""
+    query = {"environment": str(environment_id)}
+    if live and live.playbook:
+        query["playbook"] = live.playbook
+    return reverse("rollbacks:new", query=query)
 
 
 def get_default_severity(environment: Environment) -> Severity:

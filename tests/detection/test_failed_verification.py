@@ -77,7 +77,7 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     assert REASON in message.text
     page = sign_in(cover).get(message.link_url)
     assert REASON in page.text
-    assert reverse("detection:create_failure_rollback", args=[deployment.pk]) in page.text
+    assert f"Roll back from {deployment.version}</a>" in page.text
     assert not Incident.objects.exists()
 
 
@@ -120,7 +120,7 @@ def test_click_declares_the_incident_and_proposes_once_even_during_a_freeze(calm
     deployment = fail(calm_scenario.bad)
     freeze(calm_scenario)
     service_page = sign_in(calm_scenario.rae).get(reverse("deployments:service", args=["portal"]))
-    assert reverse("detection:create_failure_rollback", args=[deployment.pk]) in service_page.text
+    assert f"Roll back from {deployment.version}</a>" in service_page.text
 
     responses = [click(calm_scenario.rae, deployment) for _ in range(2)]
 

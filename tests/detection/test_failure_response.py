@@ -146,7 +146,7 @@ def test_failure_and_its_link_survive_a_merge(failed_release):
         assert merge_deployments(survivor, failed_release)
     person = add_person(environment)
 
-    offer = reverse("detection:create_failure_rollback", args=[survivor.pk])
+    offer = f'?environment={environment.pk}">Roll back from'
     assert offer in get_service_page(person, survivor).text
     assert offer in get_failure_page(person, failed_release.pk).text
 
@@ -157,13 +157,25 @@ def test_pages_name_the_source_and_the_target(failed_release):
     assert get_failure_page(person, failed_release.pk).context["target"].deployment.version == "v1"
 
 
+def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, watch):
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=watch.playbook.slug)
+    page = get_failure_page(calm_scenario.rae, fail(calm_scenario.bad).pk)
+
+    proposal = sign_in(calm_scenario.rae).get(page.context["proposal_url"])
+
+    assert proposal.wsgi_request.GET["playbook"] == watch.playbook.slug
+    assert proposal.context["selected_playbook"].playbook == watch.playbook
+    assert proposal.context["selected_target"].deployment == calm_scenario.good
+    assert not Rollback.objects.exists()
+
+
 def test_each_role_gets_the_offer_or_a_refusal(failed_release):
     environment = failed_release.environment
     url = reverse("detection:create_failure_rollback", args=[failed_release.pk])
     for role in Role.objects.filter(organisation=environment.organisation):
         person = add_person(environment, role.slug)
         may_roll_back = bool(one_click_rollback.may_roll_back(person, environment))
-        assert (url in get_service_page(person, failed_release).text) is may_roll_back, role
+        assert ("Roll back from v2" in get_service_page(person, failed_release).text) is may_roll_back, role
         assert get_failure_page(person, failed_release.pk).status_code in (200, 403), role
         assert sign_in(person).post(url, follow=True).status_code == (200 if may_roll_back else 403), role
 
