@@ -19,6 +19,8 @@ from apps.rollbacks.models import Rollback
 
 CSV_COLUMNS = ("group", "figure", "unit", "cases", "value", "nine_of_ten", "target", "state")
 WHOLE_PERIOD_LABEL = "whole period"
+# The title is the only identifier of a metric in the CSV file, so a renamed metric keeps its released one.
+RELEASED_TITLES = {"recover": "Time to recover"}
 
 
 @dataclass(frozen=True)
@@ -100,7 +102,7 @@ def iter_csv_rows(metrics_report: Report) -> Iterator[dict[str, str]]:
         for result in row.metrics:
             yield {
                 "group": row.label,
-                "figure": result.metric.title,
+                "figure": RELEASED_TITLES.get(result.metric.name, result.metric.title),
                 "unit": result.metric.unit,
                 "cases": str(result.stats.cases),
                 "value": _format_number(result.value),

@@ -75,7 +75,7 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
     assert {row["figure"]: row["value"] for row in rows if row["group"] == "whole period"} == {
         "Time to detect": "2.5",
         "Time to decide": "1",
-        "Rollback duration": "4",
+        "Time to recover": "4",
         "Time to close": "12",
         "Rollback success rate": "100",
         "False positive rate": "",
