@@ -51,7 +51,9 @@ ROLLBACK_PAGES = (
     MenuItem("Freezes", "/freezes/"),
     MenuItem("Break-glass history", "/approvals/break-glass/"),
 )
-SERVICE_PAGES = (MenuItem("Services", "/services/", other_prefixes=("/deployments/", "/archived-services/")),)
+SERVICE_PAGES = (
+    MenuItem("Services", "/services/", other_prefixes=("/deployments/", "/archived-services/", "/environments/")),
+)
 ON_CALL_PAGES = (
     MenuItem("On call", "/people/on-call/", keywords="schedule rotation calendar"),
     MenuItem("Working days", "/people/holidays/"),

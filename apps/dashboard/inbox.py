@@ -27,6 +27,8 @@ from apps.dashboard.overview import Overview
 from apps.incidents.permissions import can_see_internal
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
+from apps.rollbacks.engine.run_end import makes_target_live
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 
 MAX_UNFOLDED_ITEMS = 3
@@ -53,6 +55,16 @@ class Task:
     due_at: datetime | None = None
     approval_request: ApprovalRequest | None = None
     loss_count: int = 0
+    risk_count: int = 0
+
+    def find_release_change(self) -> Rollback | None:
+        """Return the single rollback that awaits this approval, if it is certain to replace the live release."""
+        request = self.approval_request
+        if request is None or request.kind != "rollback.start" or request.joint_id:
+            return None
+        rollbacks = Rollback.objects.select_related("plan", "previous", "target")
+        rollback = rollbacks.filter(approval_request=request).first()
+        return rollback if rollback and makes_target_live(rollback) else None
 
 
 @dataclass(frozen=True)
@@ -66,10 +78,15 @@ class Inbox:
     def count(self) -> int:
         return len(self.tasks) + len(self.folded_tasks)
 
+    @property
+    def folded_urgent_count(self) -> int:
+        return sum(task.state in ("urgent", "overdue") for task in self.folded_tasks)
+
 
 def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
     """Return the person's tasks. Without internal access, they have only their pending items."""
-    urgent_tasks = _list_approvals([item.approval_request for item in pending_items if item.approval_request])
+    requests = [item.approval_request for item in pending_items if item.approval_request]
+    urgent_tasks = _list_approvals([request for request in requests if request.incident_id])
     personal_tasks = [
         Task("open", item.title, "", item.url, "Review") for item in pending_items if not item.approval_request
     ]
@@ -79,9 +96,11 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         urgent_tasks += _iter_pages(overview, person)
         tasks += _iter_bad_releases(overview, person)
         tasks += _iter_unhealthy_environments(overview, person)
+        tasks += _iter_unlisted_problems(overview)
         tasks += _iter_updates(overview, person)
         tasks += _iter_readiness_problems(overview, person)
         tasks += _iter_deadlines(overview)
+    urgent_tasks += _list_approvals([request for request in requests if not request.incident_id])
 
     current_tasks = [task for task in tasks if task.state != "upcoming"]
     upcoming_tasks = [task for task in tasks if task.state == "upcoming"]
@@ -98,12 +117,14 @@ def _has_permission(person: Person, permission: str, target: object) -> bool:
 
 
 def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
-    """Return a task for each request, with those of incidents first. A joint vote accepts every member's data loss."""
+    """Return a task for each request. A joint vote accepts every member's data loss and risks."""
     joint_ids = [request.joint_id for request in requests if request.joint_id]
     joint_loss_counts: Counter[UUID | None] = Counter()
+    joint_risk_counts: Counter[UUID | None] = Counter()
     if joint_ids:
-        for member in ApprovalRequest.objects.filter(joint__in=joint_ids).only("joint", "losses"):
+        for member in ApprovalRequest.objects.filter(joint__in=joint_ids).only("joint", "losses", "risks"):
             joint_loss_counts[member.joint_id] += len(member.losses)
+            joint_risk_counts[member.joint_id] += len(member.risks)
     return [
         Task(
             state="open",
@@ -113,8 +134,9 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
             action=_get_review_label(request),
             approval_request=request,
             loss_count=joint_loss_counts[request.joint_id] if request.joint_id else len(request.losses),
+            risk_count=joint_risk_counts[request.joint_id] if request.joint_id else len(request.risks),
         )
-        for request in sorted(requests, key=lambda request: request.incident_id is None)
+        for request in requests
     ]
 
 
@@ -185,6 +207,14 @@ def _iter_bad_releases(overview: Overview, person: Person) -> Iterator[Task]:
         if len(rows) > 1:
             url = reverse("rollbacks:new", query={"release": str(release_id)})
         yield Task("urgent", f"Bad release {first_row.summary.live} is live", subject, url, "Roll back")
+
+
+def _iter_unlisted_problems(overview: Overview) -> Iterator[Task]:
+    """Yield one task for the problems beyond the environment list, which have no tasks of their own."""
+    count = overview.unlisted_problem_count
+    if count:
+        title = "1 more environment has a problem" if count == 1 else f"{count} more environments have problems"
+        yield Task("urgent", title, "", reverse("incidents:all_environments", query={"page": "2"}), "View list")
 
 
 def _iter_updates(overview: Overview, person: Person) -> Iterator[Task]:

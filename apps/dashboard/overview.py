@@ -19,6 +19,7 @@ from apps.approvals.states import ApprovalState
 from apps.checks.readings import Point, get_recent_error_rates
 from apps.communications.models import Update
 from apps.communications.page_models import Page
+from apps.core.list_pages import PAGE_SIZE
 from apps.core.precompiled import Precompiled
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import Deployment, Environment
@@ -31,7 +32,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.models import Visibility as Audience
 
 MAX_LISTED_INCIDENTS = 10
-MAX_LISTED_ENVIRONMENTS = 20
+MAX_LISTED_ENVIRONMENTS = PAGE_SIZE  # page 2 of the full list continues it
 INCIDENT_FIELDS = ("number", "title", "severity", "state", "started_at", "next_update_at", "service", "environment")
 ENVIRONMENT_FIELDS = ("name", "kind", "probe", "error_limit_percent", "live_since", "service__name")
 
@@ -106,15 +107,26 @@ class Overview:
         return rows
 
     @cached_property
-    def environment_rows(self) -> list[EnvironmentRow]:
-        """The most urgent environments."""
+    def ranked_environments(self) -> list[Environment]:
+        """All environments, most urgent first. A problem outside production never displaces one in production."""
         # Sorting is stable, so the least significant criterion is applied first.
         environments = sorted(self.environments.values(), key=lambda environment: str(environment).casefold())
         environments.sort(key=lambda environment: self.health[environment.pk].state != "unmeasured")
         environments.sort(key=lambda environment: not environment.is_production)
         environments.sort(key=self._get_rank)
-        listed_ids = [environment.pk for environment in environments[:MAX_LISTED_ENVIRONMENTS]]
-        return build_rows(listed_ids, self.health, self.rollbacks, self.visibility)
+        environments.sort(key=self._has_production_problem, reverse=True)
+        return environments
+
+    @cached_property
+    def environment_rows(self) -> list[EnvironmentRow]:
+        """The most urgent environments."""
+        return self.load_rows(self.ranked_environments[:MAX_LISTED_ENVIRONMENTS])
+
+    @cached_property
+    def unlisted_problem_count(self) -> int:
+        """The number of production environments that have a problem but no room in the list."""
+        unlisted = self.ranked_environments[MAX_LISTED_ENVIRONMENTS:]
+        return sum(self._has_production_problem(environment) for environment in unlisted)
 
     @cached_property
     def affected_ids(self) -> set[UUID]:
@@ -137,6 +149,13 @@ class Overview:
             inputs += [incident.number, incident.next_update_at, incident.is_announced, incident.is_paging]
         return f"{crc32(repr(inputs).encode()):x}"
 
+    def load_rows(self, environments: Sequence[Environment]) -> list[EnvironmentRow]:
+        environment_ids = [environment.pk for environment in environments]
+        return build_rows(environment_ids, self.health, self.rollbacks, self.visibility)
+
+    def _has_production_problem(self, environment: Environment) -> bool:
+        return environment.is_production and self._get_rank(environment) <= NOT_READY
+
     def _get_rank(self, environment: Any) -> int:
         if self.health[environment.pk].breaches:
             return UNHEALTHY
@@ -149,7 +168,9 @@ def _build_stored_rank() -> Case:
     """Rank an environment by its live release and its stored readiness."""
     has_failed = Q(verification_state=VerificationState.FAILED)
     bad_live_release = Deployment.objects.filter(has_failed | build_has_verdict_filter(), pk=OuterRef("live"))
+    suspected_releases = Incident.objects.active().filter(drill__isnull=True).values("suspect__release")
     return Case(
+        When(live__release__in=suspected_releases, then=BAD_RELEASE),
         When(Exists(bad_live_release), then=BAD_RELEASE),
         When(~Q(stuck_reason=""), then=BAD_RELEASE),
         When(host_report__has_key="live_problem", then=BAD_RELEASE),

@@ -11,6 +11,7 @@ urlpatterns = [
     path("now/stream/", views.home_stream, name="home_stream"),
     path("now/", views.home_poll, name="home_poll"),
     path("now/pending-actions/", views.pending_actions, name="pending_actions"),
+    path("environments/", views.all_environments, name="all_environments"),
     path("incidents/new/", views.new_incident, name="new"),
     path("incidents/<uuid:pk>/", views.incident_detail, name="incident"),
     path("incidents/<uuid:pk>/stream/", views.incident_stream, name="stream"),

@@ -11,11 +11,14 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.audit_log.permissions import may_read_audit_log
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.communications.views.stakeholder_home import render_stakeholder_home
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
+from apps.core.list_pages import search_list
 from apps.core.local_times import show_dst_notes
 from apps.dashboard import feed, incident_page, overview
 from apps.dashboard.situation import Situation
@@ -62,6 +65,19 @@ def home(request: Request) -> HttpResponse:
         "may_propose": may_propose_somewhere(request.person),
     }
     return render(request, "dashboard/overview.html", context)
+
+
+@require_GET
+def all_environments(request: Request) -> HttpResponse:
+    """List every environment in the overview's order."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    dashboard = overview.Overview(request.organisation.pk, get_internal_visibility(request.person))
+    page = search_list(request, dashboard.ranked_environments, singular="environment", plural="environments")
+    context = {
+        "environments": page.with_rows(dashboard.load_rows(page.rows)),
+        "may_propose": may_propose_somewhere(request.person),
+    }
+    return render(request, "dashboard/environments.html", context)
 
 
 @require_GET

@@ -53,6 +53,39 @@ def test_problems_are_listed_first(regions, monkeypatch):
     assert [row.environment for row in rows] == [us, eu, unmonitored]
 
 
+def test_problems_beyond_the_list_are_counted_and_reachable(regions, commander, monkeypatch):
+    eu, us, ap = regions
+    monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 2)
+    monkeypatch.setattr("apps.core.list_pages.PAGE_SIZE", 2)
+    staging = EnvironmentFactory(service=eu.service, name="staging", kind="staging")
+    record_probe_round(staging, failures=10)
+    IncidentFactory(environment=eu)
+    Incident.objects.update(suspect=eu.live)  # the other regions run the same release
+    browser = sign_in(commander)
+
+    home = browser.get("/")
+
+    assert [row.environment for row in home.context["overview"].environment_rows] == [eu, ap]
+    assert "1 more environment has a problem" in home.text
+    assert "/environments/?page=2" in home.text
+    assert [row.environment for row in browser.get("/environments/?page=2").context["environments"]] == [us, staging]
+
+
+def test_environment_list_shows_only_visible_environments(regions):
+    browser = sign_in(add_scoped_person(regions[0], ["see", "see_internal"]))
+
+    assert [row.environment for row in browser.get("/environments/").context["environments"]] == [regions[0]]
+    assert not browser.get("/environments/?find=us").context["environments"]
+
+
+def test_approval_shows_both_releases(scenario):
+    rollback = scenario.propose(ONLY_HOSTING)
+
+    html = sign_in(scenario.ava).get("/now/pending-actions/").text
+
+    assert html.index(f">{rollback.previous.version}<") < html.index(f">{rollback.target.version}<")
+
+
 def test_overdue_update_needs_only_those_who_can_post_it(regions, commander):
     IncidentFactory(environment=regions[0])
     Incident.objects.update(next_update_at=timezone.now() - timedelta(minutes=8))

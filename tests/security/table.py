@@ -502,6 +502,7 @@ PLAYBOOKS = {
 }
 INCIDENTS = {
     "incidents:home": SIGNED_IN,
+    "incidents:all_environments": INTERNAL_ONLY,
     "incidents:home_poll": INTERNAL_ONLY,
     "incidents:home_stream": INTERNAL_ONLY,
     "incidents:pending_actions": SIGNED_IN,
