@@ -6,6 +6,7 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
+from django.utils.html import escape
 
 from apps.accounts.models import Role
 from apps.checks.models import ProbeRound
@@ -160,10 +161,11 @@ def test_pages_name_the_source_and_the_target(failed_release):
 def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, watch):
     Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=watch.playbook.slug)
     page = get_failure_page(calm_scenario.rae, fail(calm_scenario.bad).pk)
+    url = f"/rollbacks/new/?environment={calm_scenario.environment.pk}&playbook={watch.playbook.slug}"
 
-    proposal = sign_in(calm_scenario.rae).get(page.context["proposal_url"])
+    proposal = sign_in(calm_scenario.rae).get(url)
 
-    assert proposal.wsgi_request.GET["playbook"] == watch.playbook.slug
+    assert escape(url) in page.text
     assert proposal.context["selected_playbook"].playbook == watch.playbook
     assert proposal.context["selected_target"].deployment == calm_scenario.good
     assert not Rollback.objects.exists()
