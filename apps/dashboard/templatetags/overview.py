@@ -28,6 +28,13 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
 
 
 @register.filter
+def first_sentence(text: str) -> str:
+    """Return the first sentence, for a table cell."""
+    sentence, separator, _ = text.partition(". ")
+    return sentence + separator.rstrip()
+
+
+@register.filter
 def item_at(items: list[object], index: int) -> object:
     """Return the item at a position that is only known in the template."""
     return items[index]
