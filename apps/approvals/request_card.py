@@ -60,7 +60,7 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
         "requester": approval_request.requester,
         "mark": state_badge,
         "has_substitutes": any(slot.substitutes for slot in slots),
-        "rule_sentences": _split_explanation(rule_explanation or approval_request.rule_reason),
+        "rule_sentences": split_explanation(rule_explanation or approval_request.rule_reason),
         "involved": involvement.format_involvement(approval_request),
         "escalation_levels": list_escalation_levels(approval_request, names_by_role),
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
@@ -168,6 +168,6 @@ def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, o
     }
 
 
-def _split_explanation(explanation: str) -> list[str]:
+def split_explanation(explanation: str) -> list[str]:
     """Return each clause of a rule's explanation as a sentence. The stored text is part of hashed plans."""
     return [f"{capfirst(clause.rstrip('.'))}." for clause in CLAUSE_SEPARATOR.split(explanation) if clause]

@@ -11,6 +11,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
+from apps.approvals.request_card import split_explanation
 from apps.approvals.requests.satisfiability import list_eligible_ids
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import expand_slots, join_role_names
@@ -38,6 +39,12 @@ class ApprovalPreview:
     approvers: Sequence[RequiredApprover]
     slot_roles: Sequence[Sequence[str]]
     unsaved_requests: Sequence[ApprovalRequest]
+
+    @property
+    def rule_sentences(self) -> list[str]:
+        """The explanation without its list of approvers, which the page shows separately."""
+        _approvers, _, rule_explanation = self.policy.explanation.partition(": ")
+        return split_explanation(rule_explanation or self.policy.explanation)
 
 
 def build_summary_context(submission: Submission, previews: Sequence[ProposalPreview]) -> dict[str, object]:

@@ -16,6 +16,7 @@ from apps.approvals.states import ApprovalState
 from apps.deployments.models import Environment
 from apps.deployments.production.live_release import SOURCE_REGISTRATION
 from apps.deployments.production.live_status import LiveStatus, get_live_status
+from apps.incidents.health import Health, get_health_by_environment
 from apps.rollbacks.changes import Effect, get_step_change, has_run
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
@@ -42,6 +43,7 @@ class MemberProgress:
 
     run: Rollback
     group: RollbackGroup
+    health: Health
 
     @property
     def environment(self) -> Environment:
@@ -265,13 +267,15 @@ class GroupProgress:
 
 
 def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
-    """Load the group for an audience with this internal visibility. Five queries."""
+    """Load the group for an audience with this internal visibility. The number of queries is constant."""
     group = RollbackGroup.objects.select_related("joint_approval", "incident", "requester").get(pk=group_id)
     members = group.members.select_related(*MEMBER_RELATIONS).prefetch_related("steps__attempts", "stages")
     runs = list(members.order_by("group_stage", "number"))
     for run in runs:
         run.incident = group.incident
-    visible_members = [MemberProgress(run, group) for run in runs if visibility.includes(get_scope(run))]
+    visible_runs = [run for run in runs if visibility.includes(get_scope(run))]
+    health_by_environment = get_health_by_environment([run.environment for run in visible_runs])
+    visible_members = [MemberProgress(run, group, health_by_environment[run.environment_id]) for run in visible_runs]
     return GroupProgress(GroupStatus(group, runs), visible_members)
 
 
@@ -305,6 +309,8 @@ def describe_progress(progress: GroupProgress) -> str:
         return f"Blocked until the rollback freeze is lifted. {verified}"
     if group.state == RollbackState.QUEUED:
         return "Approved. The first stage starts when every environment is available."
+    if status.stage_count == 1:
+        return verified
     return f"Stage {group.current_stage} of {status.stage_count} is running. {verified}"
 
 

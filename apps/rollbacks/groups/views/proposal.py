@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from itertools import islice
 
@@ -134,10 +134,25 @@ def _render_form(
         "single_url": proposal_origin.build_proposal_url(submission.environments[:1], **submission.origin_params),
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],
         "schema_verdicts": collect(previews, lambda preview: list_schema_verdicts(preview.plan)),
+        "code_changes": collect(previews, _list_release_changes, key=_get_code_key),
     }
     if len(previews) < len(form.selected):
         context["is_loss_unknown"] = True
     return render(submission.request, "rollbacks/groups/new.html", context, status=422 if form.error else 200)
+
+
+def _list_release_changes(preview: ProposalPreview) -> list[ProposalPreview]:
+    if preview.source is None or preview.target is None or preview.source == preview.target:
+        return []
+    return [preview]
+
+
+def _get_code_key(preview: ProposalPreview) -> Hashable:
+    source = preview.source
+    target = preview.target
+    assert source is not None
+    assert target is not None
+    return source.service_id, source.commit or source.pk, target.commit or target.pk
 
 
 def _get_initial_rows(request: Request, incident: Incident | None) -> Rows:
