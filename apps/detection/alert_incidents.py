@@ -9,15 +9,16 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import UUID
 
+from django.db import transaction
 from django.db.models import Exists, Model, OuterRef, Q
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.detection import detections, events
+from apps.detection import alert_storage, detections, events
 from apps.detection.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
-from apps.detection.models import Alert, AlertRule
-from apps.incidents import lifecycle
+from apps.detection.models import Alert, AlertOutcome, AlertRule
+from apps.incidents import lifecycle, scope
 from apps.incidents.impact_history import is_published
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import ImpactChange, mark_affected_again, set_impacts
@@ -71,6 +72,33 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
             )
         )
         _activate_group(connection, environment, tracking_incident, group, now)
+
+
+@transaction.atomic
+def attach_alert(alert_id: UUID, incident: Incident) -> None:
+    """Attach a firing alert of an affected environment to the incident that a user declared from it. No one is paged.
+
+    An alert whose rule would escalate the incident is skipped, because attaching it would prevent that escalation.
+    """
+    alerts = Alert.objects.filter(pk=alert_id)
+    connection = alerts.get().connection
+    alert_storage.lock_alerts(connection)
+    untracked = alerts.firing().filter(Q(incident=None) | Q(incident__resolved_at__isnull=False))
+    alert = untracked.filter(environment__in=scope.get_environment_ids(incident)).first()
+    if alert is None:
+        return
+    if alert.rule and _would_escalate(alert.rule, incident):
+        return
+    alert.incident = incident
+    alert.outcome = AlertOutcome.INCIDENT
+    alert.save(update_fields=["incident", "outcome"])
+    record_alert_event(events.ALERT_FIRED, connection, [alert], incident=incident, url=alert.url)
+
+
+def _would_escalate(rule: AlertRule, incident: Incident) -> bool:
+    is_more_severe = rule.severity < incident.severity  # P0 is most severe
+    becomes_visible = rule.externally_visible and not incident.externally_visible
+    return is_more_severe or becomes_visible
 
 
 def end_previous_outages(activations: Sequence[Activation]) -> None:

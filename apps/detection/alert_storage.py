@@ -35,9 +35,14 @@ PAGING_FIELDS = ("page_due_at", "paged_at")
 COLUMNS = {field.attname for field in Alert._meta.concrete_fields}
 
 
+def lock_alerts(connection: Connection) -> None:
+    """Block other changes to the connection's alerts until the transaction ends."""
+    advisory_lock(f"alerts:{connection.pk}")
+
+
 def lock_and_load(connection: Connection, *, keys: Iterable[str]) -> dict[str, Alert]:
     """Return the newest alert for each key. An advisory lock serializes the connection's deliveries."""
-    advisory_lock(f"alerts:{connection.pk}")
+    lock_alerts(connection)
     rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer(*PAGING_FIELDS)
     # An alert that is still firing has no `ended_at`. Postgres sorts NULL first in descending order, so that row wins.
     newest = rows.order_by("key", "-ended_at", "-received_at").distinct("key")

@@ -13,12 +13,20 @@ class DetectionConfig(AppConfig):
         """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.core.periodic_tasks import register_periodic_task
-        from apps.detection import alerts, merging, pre_approvals, received_alerts, thresholds, watch_polling
+        from apps.detection import (
+            alert_incidents,
+            alerts,
+            merging,
+            pre_approvals,
+            received_alerts,
+            thresholds,
+            watch_polling,
+        )
         from apps.detection.verification import polling, retries
         from apps.incidents.health import register_measurement_source
         from apps.incidents.merging import register_merge_handler
         from apps.providers.connections.webhooks import hook_received
-        from apps.rollbacks.declaration import register_alert_source
+        from apps.rollbacks.declaration import AlertSource, register_alert_source
         from apps.timeline.audit_log import event_recorded
 
         # Approval requests: called when the last vote decides a request, or when it expires.
@@ -34,7 +42,7 @@ class DetectionConfig(AppConfig):
         hook_received.connect(alerts.handle_webhook)
 
         register_merge_handler(merging.move_signals)
-        register_alert_source(received_alerts.get_visible_alerts)
+        register_alert_source(AlertSource(received_alerts.get_visible_alerts, alert_incidents.attach_alert))
 
         # Pages: the health of each environment.
         register_measurement_source(thresholds.iter_measurements)

@@ -7,10 +7,12 @@ incident behind.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 from uuid import UUID
 
+from django.db import transaction
 from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils import timezone
@@ -20,17 +22,24 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
-from apps.incidents.models import Incident, Severity
+from apps.incidents.models import Incident, IncidentQuerySet, Severity
 
 MAX_TITLE_LENGTH = 200
 
-AlertSource = Callable[[Person], QuerySet[Any]]
+
+@dataclass(frozen=True)
+class AlertSource:
+    """The operations on alerts, whose app this one cannot import."""
+
+    get_visible: Callable[[Person], QuerySet[Any]]
+    attach: Callable[[UUID, Incident], None]
+
 
 _alert_sources: list[AlertSource] = []
 
 
 class SourceAlert(Protocol):
-    """The alert from which a rollback starts. Its model is in an app that this one cannot import."""
+    """The alert from which a rollback starts."""
 
     pk: UUID
     title: str
@@ -44,12 +53,17 @@ class ConcurrentDeclarationError(ApplicationError):
 
 
 def register_alert_source(source: AlertSource) -> None:
-    """Register the function that returns the alerts that a person may see."""
+    """Register the source of the alerts from which a rollback can start."""
     _alert_sources.append(source)
 
 
 def get_visible_alerts(person: Person) -> QuerySet[Any]:
-    return _alert_sources[0](person)
+    return _alert_sources[0].get_visible(person)
+
+
+def attach_alert_on_commit(alert: SourceAlert, incident: Incident) -> None:
+    """Attach the alert in its own transaction, because alert ingestion takes the same locks in the opposite order."""
+    transaction.on_commit(lambda: _alert_sources[0].attach(alert.pk, incident), robust=True)
 
 
 def get_proposal_url(environment_id: UUID, live: Deployment | None) -> str:
@@ -72,11 +86,22 @@ def select_incident(environments: Sequence[Environment], *, by: Person, alert: S
     """
     # Read before the open incidents, so that `declare` notices any incident that the next query misses.
     number = lifecycle.get_next_number(by.organisation)
-    production_environments = [environment for environment in environments if environment.is_production]
-    environments = production_environments or environments
-    open_incidents = Incident.objects.visible_to(by).active().affecting_any(environments).filter(drill__isnull=True)
+    environments = _prefer_production(environments)
+    open_incidents = _get_open_incidents(environments).visible_to(by)
     incident = open_incidents.order_by("severity", "-privacy_at_risk", "-declared_at").first()
     return incident or _build_incident(environments, number, by, alert)
+
+
+def understates_open_incident(unsaved: Incident, environments: Sequence[Environment]) -> bool:
+    """Return whether an open incident, even a hidden one, could match a stricter approval rule than the new one."""
+    for incident in _get_open_incidents(_prefer_production(environments)):
+        if incident.number >= unsaved.number:  # `declare` detects a concurrent declaration
+            continue
+        is_more_severe = incident.severity < unsaved.severity  # P0 is most severe
+        missing_impacts = incident.impacts - unsaved.impacts
+        if is_more_severe or missing_impacts:
+            return True
+    return False
 
 
 def is_declared(incident: Incident) -> bool:
@@ -105,6 +130,14 @@ def declare(unsaved: Incident, *, by: Person) -> Incident:
             "Another incident was declared at the same time, so no proposal was created. Submit it again."
         )
     return incident
+
+
+def _prefer_production(environments: Sequence[Environment]) -> Sequence[Environment]:
+    return [environment for environment in environments if environment.is_production] or environments
+
+
+def _get_open_incidents(environments: Sequence[Environment]) -> IncidentQuerySet:
+    return Incident.objects.active().affecting_any(environments).filter(drill__isnull=True)
 
 
 def _build_incident(

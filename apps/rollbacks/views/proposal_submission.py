@@ -13,7 +13,7 @@ from django.shortcuts import redirect
 from apps.accounts import double_submit
 from apps.accounts.requests import Request
 from apps.approvals.requests.lifecycle import hash_content
-from apps.core.exceptions import ALLOWED, PermissionResult
+from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents import notes, scope
@@ -26,6 +26,10 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES
 
 MAX_DECLARATION_RETRIES = 2
+HIDDEN_INCIDENT_MESSAGE = (
+    "An open incident that you cannot access may require more approvers. "
+    "Ask a responder with access to all services to propose the rollback."
+)
 UNREVIEWED_MESSAGE = "The plan has been updated and is not proposed yet. Review it, then submit it again."
 
 
@@ -53,6 +57,7 @@ class Submission:
         self.request = request
         self.person = request.person
         self.environments = environments
+        self.alert = alert
         self.values = clean_or_raise(SubmissionForm(request.POST))
         self.origin_params: dict[str, str] = {}
         if named_incident:
@@ -76,8 +81,13 @@ class Submission:
     @property
     def permission(self) -> PermissionResult:
         """Whether the person may declare or widen the incident, if that is needed."""
-        results = (may_declare(self.person, environment) for environment in self.added_environments)
-        return next((result for result in results if not result), ALLOWED)
+        for environment in self.added_environments:
+            permission = may_declare(self.person, environment)
+            if not permission:
+                return deny(f"This rollback needs an incident that covers it. {permission.reason}")
+        if self.declares_incident and declaration.understates_open_incident(self.incident, self.environments):
+            return deny(HIDDEN_INCIDENT_MESSAGE)
+        return ALLOWED
 
     @property
     def may_add_note(self) -> bool:
@@ -107,9 +117,12 @@ class Submission:
     def store_incident(self) -> Incident:
         """Return the stored incident. Call it first in the transaction that stores the proposal."""
         double_submit.lock_submissions(self.person)
-        if self.declares_incident:
-            return declaration.declare(self.incident, by=self.person)
-        return self.incident
+        if not self.declares_incident:
+            return self.incident
+        incident = declaration.declare(self.incident, by=self.person)
+        if self.alert:
+            declaration.attach_alert_on_commit(self.alert, incident)
+        return incident
 
     def store_note(self, incident: Incident) -> None:
         if self.values["note"]:

@@ -14,9 +14,11 @@ from apps.accounts import permission_codes
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
-from apps.detection.models import Alert
+from apps.detection.alert_incidents import attach_alert
+from apps.detection.models import Alert, AlertRule
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident, Note
+from apps.incidents.scope_changes import ImpactChange, set_impacts
 from apps.rollbacks import declaration, proposals
 from apps.rollbacks.advice import proposal_preview
 from apps.rollbacks.groups.models import RollbackGroup
@@ -175,6 +177,31 @@ def test_declaring_needs_its_own_permission(fleet):
     assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
 
 
+def test_hidden_incident_cannot_be_replaced_by_a_less_serious_one(fleet):
+    hidden = declare(fleet, fleet.web, "P0")
+    set_impacts(hidden, [ImpactChange(fleet.eu)], by=SYSTEM)
+    browser = sign_in(create_api_member(fleet, permission_codes.PROPOSE, permission_codes.DECLARE))
+    response = browser.get(URL, {"environment": fleet.eu.pk})
+    assert "An open incident that you cannot access" in response.text
+    assert hidden.reference not in response.text
+    form = load_form(browser, fleet.eu)
+    assert browser.post(URL, form).status_code == 403
+    group_form = {"row": [fleet.eu.pk, fleet.us.pk], f"{fleet.eu.pk}-selected": "on", f"{fleet.us.pk}-selected": "on"}
+    assert browser.post(GROUP_URL, group_form).status_code == 403
+
+    Incident.objects.filter(pk=hidden.pk).update(severity="P1", privacy_at_risk=True)
+    assert browser.post(URL, form).status_code == 403
+    Incident.objects.filter(pk=hidden.pk).update(privacy_at_risk=False)
+    assert browser.post(URL, form).status_code == 302
+
+
+def test_form_of_the_previous_version_is_accepted(fleet):
+    incident = declare(fleet, fleet.eu, "P1")
+    target = fleet.eu.deployments.get(version="v1.1.0")
+    form = {"incident": incident.pk, "kind": "rollback", "playbook": "hosting", "target": target.pk}
+    assert sign_in(fleet.rae).post(URL, form).url == Rollback.objects.get().get_absolute_url()
+
+
 def test_permission_to_declare_is_not_enough(fleet):
     form = load_form(sign_in(fleet.rae), fleet.eu)
     browser = sign_in(create_api_member(fleet, permission_codes.DECLARE))
@@ -208,11 +235,19 @@ def test_slow_provider_leaves_the_data_loss_unknown(fleet, monkeypatch):
     assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
 
 
+def test_unavailable_provider_leaves_the_data_loss_unknown(fleet):
+    fleet.outside.inject_fault("status", slug="vercel", status=503, reads=True, times=100, mark="prj_eu")
+    browser = sign_in(fleet.rae)
+    assert "data-loss-unknown" in browser.get(URL, {"environment": fleet.eu.pk}).text
+    assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
+
+
 def test_release_selects_every_production_environment_that_runs_it(fleet):
     staging = EnvironmentFactory(service=fleet.eu.service, name="staging", kind="staging")
     DeploymentFactory(environment=staging, version="v1.2.0", commit=fleet.eu.live.commit)
     browser = sign_in(fleet.rae)
     context = browser.get(URL, {"release": fleet.eu.live.release_id}, follow=True).context
+    assert [change.applies_to_all for change in context["code_changes"]] == [True]
     members = context["form"].members
     assert {member.environment.name: member.is_selected for member in members} == {
         "eu": True,
@@ -250,6 +285,16 @@ def test_alert_names_the_incident_and_selects_its_environment(fleet):
     assert browser.get(URL, {"alert": alert.pk}).context["environment"] == fleet.eu
     browser.post(URL, load_form(browser, fleet.eu, alert=alert.pk))
     assert Rollback.objects.get().incident.title == "Many errors"
+    assert Rollback.objects.get().incident.alerts.get(outcome="incident") == alert
+
+
+def test_alert_that_would_escalate_the_incident_stays_suppressed(fleet):
+    source = fleet.eu.connections.get().connection
+    scope = {"organisation": fleet.organisation, "connection": source, "environment": fleet.eu}
+    rule = AlertRule.objects.create(**scope, severity="P0")
+    alert = Alert.objects.create(**scope, rule=rule, key="5xx", title="Many errors", outcome="maintenance")
+    attach_alert(alert.pk, declare(fleet, fleet.eu, "P1"))
+    assert Alert.objects.get().outcome == "maintenance"
 
 
 def test_environment_without_playbook_or_release_explains_what_is_missing(fleet):
