@@ -153,7 +153,7 @@ def test_pages_and_api_explain_required_approvers(derrimut: Scenario, helena: Pe
     form_response = sign_in(derrimut.rae).get(
         f"/rollbacks/new/?incident={derrimut.incident.pk}&playbook=derrimut-restore"
     )
-    assert "required by “Restores” at any severity" in form_response.content.decode()
+    assert "Required by “Restores” at any severity" in form_response.content.decode()
     plan = make_api_client(helena).get(f"/api/v1/rollbacks/{rollback.pk}/plan").json()
     assert "required by “Restores” at any severity" in json.dumps(plan, ensure_ascii=False)
 
