@@ -70,4 +70,5 @@ class MappingForm(forms.Form):
     def __init__(self, organisation: Organisation, data: QueryDict | None) -> None:
         super().__init__(data)
         roles = Role.objects.filter(organisation=organisation).order_by("name")
-        cast(forms.ChoiceField, self.fields["role"]).choices = [(role.slug, role.name) for role in roles]
+        role_choices = [(role.slug, role.name) for role in roles]
+        cast(forms.ChoiceField, self.fields["role"]).choices = [("", "Select a role"), *role_choices]
