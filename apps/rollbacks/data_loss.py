@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
@@ -99,6 +100,16 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
         is_possible = any(position in may_have_run for position in causing_steps)
         losses.append(LossStatus(loss, is_confirmed, is_possible=is_confirmed or is_possible))
     return losses
+
+
+def get_loss_window_start(rollback: Rollback) -> datetime | None:
+    """Return when the oldest release that the rollback reverts was deployed, or None if that is unknown."""
+    if rollback.kind != "rollback" or rollback.previous is None:
+        return None
+    reverted = rollback.environment.deployments.filter(
+        deployed_at__gt=rollback.target.deployed_at, deployed_at__lte=rollback.previous.deployed_at
+    )
+    return reverted.order_by("deployed_at").values_list("deployed_at", flat=True).first()
 
 
 def _is_main_step(entry: StepSpec) -> bool:

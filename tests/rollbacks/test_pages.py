@@ -154,7 +154,7 @@ def test_pending_step_shows_action_not_undo_instructions(scenario: Scenario) -> 
             rollback_url(run_to_gate(scenario, HOTFIX_PLAYBOOK.replace(", reliability-partner", "")))
         )
     )
-    assert "<p>text The hotfix goes out.</p>" in page.partition('id="rb-plan"')[0]
+    assert "<p>Slack · text The hotfix goes out.</p>" in page.partition('id="rb-plan"')[0]
 
 
 def test_missing_release_details_leave_no_stray_comma(scenario: Scenario, pending_rollback: Rollback) -> None:

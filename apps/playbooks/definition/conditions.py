@@ -58,15 +58,15 @@ class Condition:
             is_true = bool(actual) and str(actual).lower() != "no"
         return not is_true if self.negated else is_true
 
-    def describe(self) -> str:
+    def describe(self, input_title: str = "") -> str:
         """Return the condition as a clause, such as "the release ran a migration"."""
-        name = f"“{self.fact.removeprefix('inputs.')}”"
+        name = f"“{input_title or self.fact.removeprefix('inputs.')}”"
         if self.value:
             subject = FACT_DESCRIPTIONS.get(self.fact, name)
             verb = "is not" if self.negated else "is"
             return f"{subject} {verb} {self.value}"
         if self.negated:
-            return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is empty or “no”")
+            return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is not set")
         return FACT_DESCRIPTIONS.get(self.fact, f"{name} is set")
 
 

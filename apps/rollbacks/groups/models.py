@@ -79,7 +79,7 @@ class RollbackGroup(OrganisationRow):
 
     @property
     def title(self) -> str:
-        """What it does, such as "Roll back portal in 3 environments"."""
+        """What it does, such as "Roll back Portal in 3 environments"."""
         return self.joint_approval.title
 
     @property

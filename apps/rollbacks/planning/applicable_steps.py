@@ -86,7 +86,7 @@ def preview_steps(definition: Definition, facts: Mapping[str, object]) -> list[t
     """Return each step with the reason why it would currently be omitted, or "" if it applies."""
     omitted_indexes = _find_omitted_indexes(definition.steps, facts)
     return [
-        (step, _get_omission_reason(step, facts) if index in omitted_indexes else "")
+        (step, _get_omission_reason(step, definition, facts) if index in omitted_indexes else "")
         for index, step in enumerate(definition.steps)
     ]
 
@@ -159,14 +159,23 @@ def _makes_changes(step: Step) -> bool:
     return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
 
 
-def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
+def _get_omission_reason(step: Step, definition: Definition, facts: Mapping[str, object]) -> str:
     """Return why the step is omitted, as a clause that can follow "because"."""
     failed_conditions = _list_failed_conditions(step, facts)
     if not failed_conditions:  # the step only turns off a setting that no included step turns on
         return f"“{step.turns_off}” is not enabled"
-    # The opposite of each failed condition describes what is actually true.
-    negations = [replace(condition, negated=not condition.negated) for condition in failed_conditions]
-    return " and ".join(negation.describe() for negation in negations)
+    return " and ".join(_describe_failed_condition(condition, definition, facts) for condition in failed_conditions)
+
+
+def _describe_failed_condition(condition: Condition, definition: Definition, facts: Mapping[str, object]) -> str:
+    """Return what is true instead of the condition. An input is named by its label in the proposal form."""
+    input_titles = {f"inputs.{field.name}": field.title for field in definition.inputs}
+    title = input_titles.get(condition.fact, "")
+    opposite = replace(condition, negated=not condition.negated)
+    if not title or condition.value or condition.negated:
+        return opposite.describe(title)
+    is_declined = str(facts.get(condition.fact)).lower() in {"no", "false"}
+    return f"the answer to “{title}” is no" if is_declined else f"“{title}” is blank"
 
 
 @dataclass(frozen=True)

@@ -228,7 +228,8 @@ def _build_approval_fields(
 def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     """Return the first line of a step's details: what it will do, or what happened."""
     if step.state == StepState.PENDING:
-        return format_with_versions(describe_step(spec), rollback)
+        description = format_with_versions(describe_step(spec), rollback)
+        return f"{get_executor_name(spec)} · {description}" if step.kind == "action" and description else description
     if step.state in STEP_IN_PROGRESS_STATES:
         return spec.get("expect", "")  # the result that the operator of a manual step should see
     return format_with_versions(_describe_purge(step) or step.message, rollback)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
@@ -10,6 +11,7 @@ from uuid import UUID
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import render
 from django.urls import reverse
+from django.utils import timezone
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
@@ -21,6 +23,7 @@ from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import read_submitted_vote
 from apps.checks.readings import Readings, get_chart_metrics
+from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.interventions.options import list_options
@@ -135,12 +138,22 @@ def _add_viewer_context(
             "pending_requests": status["approval_card"]["pending_requests"],
             "ballot": ballot,
             "is_outdated": is_outdated,
+            "will_miss_rto": _will_miss_rto(rollback, status["healthy_at"]),
             "can_approve": can_vote and status["worker_count"] and not status["is_stale"],
             "can_reject": can_vote and not ballot["needs_no_approver"],
         }
     elif rollback.state == RollbackState.SUCCEEDED:
         context |= _build_success_context(rollback, request.person, status)
     return context
+
+
+def _will_miss_rto(rollback: Rollback, finish_at: datetime | None) -> bool:
+    """Return True if the RTO is still counting down and expires before the run's estimated finish."""
+    incident = rollback.incident
+    if finish_at is None or incident.resolved_at:
+        return False
+    expires_during_run = timezone.now() < get_recovery_deadline(incident) < finish_at
+    return expires_during_run and get_recovered_at(incident) is None
 
 
 def _build_success_context(rollback: Rollback, person: Person, status: dict[str, Any]) -> dict[str, object]:

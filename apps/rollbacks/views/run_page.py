@@ -29,7 +29,7 @@ from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.changes import get_changes
-from apps.rollbacks.data_loss import list_loss_statuses
+from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
 from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
 from apps.rollbacks.engine.run_end import makes_target_live
 from apps.rollbacks.engine.worker import count_live_workers
@@ -174,6 +174,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "is_failing": exceeds_threshold(readings, rollback.environment.error_limit_percent),
         "estimated_duration": estimate_duration(run.steps),
         "healthy_at": recovery_at,
+        "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
         "precautions": () if is_finished else get_definition(rollback.revision).safeguards,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
@@ -257,10 +258,13 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
     # Set if the target was rolled back or marked bad after planning, so that the plan can no longer be approved.
     new_verdict = describe_new_verdict(rollback) if is_pending else ""
+    previews = formatting.list_destructive_previews(run.plan)
+    has_loss_window = bool(run.plan["losses"]) and not previews  # a destructive step states its own window
     return {
         "approval_card": _load_card(rollback),
         "database": formatting.describe_database_impact(run.plan),
-        "destructive_previews": formatting.list_destructive_previews(run.plan),
+        "destructive_previews": previews,
+        "loss_window_start": get_loss_window_start(rollback) if has_loss_window else None,
         "findings": [
             {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
         ],
@@ -274,11 +278,9 @@ FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 def _build_rto_context(rollback: Rollback) -> dict[str, object]:
     """Return the incident's progress against its recovery time objective (RTO)."""
-    deadline = get_recovery_deadline(rollback.incident)
     return {
-        "recovery_deadline": deadline,
         "recovered_at": get_recovered_at(rollback.incident),
-        "is_rto_exceeded": timezone.now() >= deadline,
+        "is_rto_exceeded": timezone.now() >= get_recovery_deadline(rollback.incident),
     }
 
 

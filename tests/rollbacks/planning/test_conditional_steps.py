@@ -64,6 +64,20 @@ def test_conditions_omit_steps_and_keep_on_off_steps_paired(
     assert [omitted_step.reason for omitted_step in omitted] == expected_reasons
 
 
+@pytest.mark.parametrize(
+    ("condition", "value", "reason"),
+    [
+        ("inputs.method", "", "“Method” is blank"),
+        ("inputs.method", "no", "the answer to “Method” is no"),
+        ("not inputs.method", "reset", "“Method” is set"),
+        ("inputs.method is revert", "reset", "“Method” is not revert"),
+    ],
+)
+def test_omission_reason_names_the_input_by_its_title(condition: str, value: str, reason: str) -> None:
+    definition = parse(f"{PLAYBOOK_HEADER}  - {{name: a, human: a, only_if: {condition}}}")
+    assert select_steps(definition, {"inputs.method": value}).omitted[0].reason == reason
+
+
 def test_plan_left_without_changing_steps_is_rejected_with_reasons() -> None:
     full_definition = parse(
         PLAYBOOK_HEADER + "  - {name: Undo it, human: a, only_if: release.migrations}\n  - {name: b, check: {path: /}}"
@@ -89,11 +103,11 @@ def test_plan_lists_omitted_steps_and_numbers_remaining_steps(scenario: Any) -> 
         == plan["left_out"]
         == [
             {"name": "Turn the flags off", "because": "the release enabled feature flags"},
-            {"name": "Repair the rows", "because": "“corrupted” is empty or “no”"},
+            {"name": "Repair the rows", "because": "“Which rows” is blank"},
         ]
     )
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "<b>Repair the rows</b> is skipped because “corrupted” is empty" in page
+    assert "<b>Repair the rows</b> is skipped because “Which rows” is blank." in page
     # The proposal form strikes through omitted steps. Providing the input enables the repair step.
     form = sign_in(scenario.rae).get(
         f"/rollbacks/new/?incident={scenario.incident.pk}&playbook=conditional&input-corrupted=4"

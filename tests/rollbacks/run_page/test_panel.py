@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 from django.template import RequestContext, Template
 
 from apps.accounts.models import Person
-from apps.deployments.models import Service
+from apps.deployments.models import Deployment, Service
+from apps.rollbacks.data_loss import get_loss_window_start
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
@@ -34,6 +36,32 @@ def test_panel_depends_on_the_viewer(scenario: Scenario) -> None:
     assert "data-approve" not in requester_panel
     assert requester_panel.count(">Withdraw request<") == 2, "the dialog confirms with the verb that opened it"
     assert not render_panel(scenario.mallory, rollback).strip()
+
+
+def test_approval_shows_the_loss_window_of_all_reverted_releases(scenario: Scenario) -> None:
+    scenario.bad.losses = ["New links stop working"]
+    scenario.bad.save()
+    rollback = scenario.propose(ONLY_HOSTING)
+    assert "Window: since" in render_panel(scenario.ava, rollback)
+    assert get_loss_window_start(rollback) == scenario.bad.deployed_at
+
+    earlier = Deployment.objects.create(
+        organisation=rollback.organisation,
+        environment=rollback.environment,
+        reference="dpl_earlier",
+        version="v2.30.5",
+        deployed_at=scenario.bad.deployed_at - timedelta(seconds=1),
+    )
+    assert get_loss_window_start(rollback) == earlier.deployed_at
+
+
+def test_approval_warns_if_the_run_would_miss_the_rto(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    Service.objects.update(rto_minutes=600)
+    worker.write_heartbeat()
+    assert "data-rto-warning" not in render_panel(scenario.ava, rollback)
+    rollback.steps.update(typical_seconds=601 * 60)
+    assert "data-rto-warning" in render_panel(scenario.ava, rollback)
 
 
 def test_forms_return_only_to_local_pages(scenario: Scenario) -> None:
