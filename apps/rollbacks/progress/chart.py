@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from typing import Any
 
 from django.db.models import Case, DateTimeField, F, OuterRef, Q, Subquery, TextField, UUIDField, When
 from django.db.models.functions import Cast
@@ -45,7 +46,7 @@ class ChartData:
     """The data for the chart. Field names match the arguments of the `error_chart` tag."""
 
     points: list[Point]
-    marks: list[dict[str, object]]
+    marks: list[dict[str, Any]]
     limit: float
     now: datetime
     readings: Readings = field(default_factory=Readings)

@@ -251,11 +251,14 @@ def _format_result(rollback: Rollback, step: Step, spec: StepSpec) -> str:
         return "Undo requested, not yet verified"
     if step.state in STUCK_STEP_STATES and step.cause and step.cause["status"]:
         return f"{step.cause['status']} from {get_executor_name(spec)}"
+    latest_attempt = _get_latest_attempt(step)
+    if step.state == StepState.RUNNING and latest_attempt and latest_attempt.number > 1:
+        return f"Attempt {latest_attempt.number}"
     if step.kind != "action" or step.state != StepState.SUCCEEDED or is_marked_done(step):
         return ""
     change = get_step_change(step, spec)
     if change.effect == Effect.UNCHANGED:
-        return "No change needed"
+        return "No change"
     if spec.get("serves_traffic"):
         return f"Switched to {rollback.target.version}"
     return _describe_purge(step) or ", ".join(change.parts)

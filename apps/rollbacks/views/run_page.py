@@ -191,7 +191,8 @@ def _zoom_to_run(chart: ChartData, rollback: Rollback) -> ChartData:
         return chart
     start = rollback.approved_at - CHART_LEAD_IN
     points = [(at, percent) for at, percent in chart.points if at >= start]
-    return replace(chart, points=points) if len(points) >= MIN_CHART_POINTS else chart
+    marks = [mark for mark in chart.marks if mark["at"] >= start]
+    return replace(chart, points=points, marks=marks) if len(points) >= MIN_CHART_POINTS else chart
 
 
 def _load_card(rollback: Rollback) -> dict[str, Any]:
