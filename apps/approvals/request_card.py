@@ -96,7 +96,7 @@ def _build_slot_rows(
             row["slot_position"] = slot.position
             row["candidate_ids"] = {holder.person_id for role in slot.roles for holder in holders.get(role, [])}
             row["reminded"] = reminder_times.get(slot.position)
-        row.update(_build_substitute_fields(slot, substitutes_by_slot, names_by_role))
+        row.update(_build_substitute_fields(slot, substitutes_by_slot))
         rows.append(row)
     return rows
 
@@ -134,8 +134,8 @@ def _build_unvoted_row(
 
     approver_names = sorted({holder.name for role in roles for holder in holders.get(role, [])})
     if roles and not approver_names:
-        # People involved in causing the request may hold the role without being eligible.
-        vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
+        # The requester and others involved in the request may hold the role without being eligible.
+        vacancy_label = "No eligible member"
         return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
 
     names_label = ", ".join(approver_names[:MAX_LISTED_APPROVERS])
@@ -144,15 +144,12 @@ def _build_unvoted_row(
     return {"state": "waiting", "name": names_label or "Anyone but the requester", "role": role_label}
 
 
-def _build_substitute_fields(
-    slot: ApproverSlot, substitutes_by_slot: Mapping[UUID, list[str]], names_by_role: Mapping[str, str]
-) -> dict[str, object]:
+def _build_substitute_fields(slot: ApproverSlot, substitutes_by_slot: Mapping[UUID, list[str]]) -> dict[str, object]:
     """Return who may substitute in a pending slot, and from when."""
     if slot.pk not in substitutes_by_slot or slot.substitutes_from is None:
         return {}
     return {
         "substitutes": join_names(substitutes_by_slot[slot.pk], "or"),
-        "substitutes_for": join_role_names(slot.roles, names_by_role, "or"),
         "substitutes_from": slot.substitutes_from,
         "substitutes_now": timezone.now() >= slot.substitutes_from,
     }

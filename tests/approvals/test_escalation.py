@@ -130,7 +130,7 @@ def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:
     expiry.process_deadlines()
     card = request_card.build_card(approval_request)
     founder_slot, success_slot = card["rows"]
-    assert (founder_slot["substitutes"], founder_slot["substitutes_for"]) == ("Ada", "Founder")
+    assert (founder_slot["substitutes"], founder_slot["role"]) == ("Ada", "Founder")
     assert (founder_slot["substitutes_from"], founder_slot["substitutes_now"]) == (approval_request.due_at, False)
     assert "substitutes" not in success_slot
     # Each entry is (roles, already reached, is the next level).
@@ -147,7 +147,7 @@ def test_card_lists_only_eligible_approvers(team: Any) -> None:
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == ["Ava", "Cleo"]
     GroupObjectPermission.objects.filter(group__role__slug="founder", permission__codename="approve").delete()
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == [
-        "This role has no members",
+        "No eligible member",
         "Cleo",
     ]
 

@@ -266,7 +266,7 @@ def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pend
     browser = sign_in(scenario.rae)
     page = compact_html(browser.get(rollback_url(rollback, "steps/2/")))
     assert "Current state from Vercel" in page
-    assert "mismatch" in page
+    assert "Mismatch" in page
     assert "No request has been sent for this step." in page
     assert 'value="retry" checked' in page
     stakeholder_response = sign_in(scenario.mallory).get(rollback_url(rollback, "steps/2/"))

@@ -10,7 +10,7 @@ from django.utils.text import capfirst
 
 from apps.accounts.models import Person, RoleAssignment
 from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.rules.slots import describe_requirement, format_approvers
+from apps.approvals.rules.slots import describe_requirement, format_approvers, join_names
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
@@ -398,7 +398,7 @@ def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSum
     clauses += _describe_remaining_steps(steps, summary, running)
     if not clauses:
         return "no further requests will be sent."
-    return ", ".join(clauses) + "."
+    return join_names(clauses, "and") + "."
 
 
 def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> set[int]:
