@@ -47,6 +47,7 @@ def test_approval_shows_the_loss_window_of_all_reverted_releases(scenario: Scena
 
     earlier = Deployment.objects.create(
         organisation=rollback.organisation,
+        service=rollback.service,
         environment=rollback.environment,
         reference="dpl_earlier",
         version="v2.30.5",
