@@ -69,9 +69,9 @@ def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingIte
         yield PendingItem(
             approval.decision_title, approval.url, approval.current_deadline, approval.expires_at, approval
         )
-    for acknowledgement in acknowledgements.get_pending_for_person(person):
+    for title in acknowledgements.get_pending_for_person(person).values_list("approval_request__title", flat=True):
         url = reverse("approvals:list") + "#debts"  # the anchor of the pending acknowledgements
-        yield PendingItem(f"Acknowledge: {acknowledgement.approval_request.title}", url)
+        yield PendingItem(f"Acknowledge: {title}", url)
     for invitee in request.invitations:
         yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from django.urls import reverse
@@ -16,6 +17,24 @@ from apps.incidents.health import Health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep
 from apps.incidents.states import IncidentState
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import StageState
+
+
+def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextStep | None:
+    """Link to a run whose follow-up checks failed, unless the incident was resolved afterwards."""
+    for run in runs:
+        for stage in reversed(list(run.stages.all())):
+            if stage.state == StageState.FAILED and not stage.ended_before(incident.resolved_at):
+                return NextStep(
+                    "Follow-up checks failed",
+                    f"{run.environment}: {stage.message}" if run.group_id else stage.message,
+                    state="failed",
+                    of="rollback",
+                    url=run.get_absolute_url(),
+                    action="View checks",
+                )
+    return None
 
 
 def get_default_step(incident: Incident, person: Person | None) -> NextStep:

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.communications.updates.posting import get_updates
-from apps.dashboard.next_step import get_default_step
+from apps.dashboard.next_step import get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import ReleaseWindow
@@ -124,7 +124,7 @@ class Situation:
         """A run of the most urgent unfinished rollback, or of the latest if it ended early or is being monitored."""
         if self.unfinished_runs:
             return self.unfinished_runs[0]
-        run = incident_progress.get_latest_run(self.incident, related="group") if self.runs else None
+        run = incident_progress.select_latest_run(self.incident, self.runs)
         if run is None:
             return None
         rollback = run.group_or_self
@@ -138,9 +138,12 @@ class Situation:
 
     @cached_property
     def next(self) -> NextStep:
-        """The recommended next step for `person`."""
-        rollback_step = incident_progress.get_next_step(self.incident, self.person) if self.runs else None
-        return rollback_step or get_default_step(self.incident, self.person)
+        """The recommended next step for `person`, which is shown if there is no `current_run`."""
+        if latest_run := incident_progress.select_latest_run(self.incident, self.runs):
+            members = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
+            if step := get_failed_check_step(self.incident, members):
+                return step
+        return get_default_step(self.incident, self.person)
 
     @property
     def decision_key(self) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 from zlib import crc32
@@ -17,7 +17,7 @@ from apps.incidents.models import Incident
 class NextStep:
     """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
 
-    Without a button, `waiting_reason` explains who or what it is waiting for. `until` is a deadline.
+    Without a button, `waiting_reason` explains who or what it is waiting for.
     """
 
     title: str
@@ -28,7 +28,6 @@ class NextStep:
     action: str = ""
     icon: str = ""
     waiting_reason: str = ""
-    until: datetime | None = None
     target: Target | None = field(default=None, repr=False)  # of the suggested rollback
 
     @property
@@ -38,16 +37,6 @@ class NextStep:
         if self.target:  # its age changes constantly
             summary += f"{self.target.state} {self.target.eligibility.status} {self.target.staleness}"
         return f"{crc32(summary.encode()):x}"
-
-
-@dataclass(frozen=True)
-class RecoveryForecast:
-    """The latest rollback's forecast: expected and target recovery times, markers for the time bar, and a summary."""
-
-    healthy_at: datetime | None = None
-    target_at: datetime | None = None
-    marks: tuple[Mapping[str, object], ...] = ()
-    sentence: str = ""
 
 
 @dataclass(frozen=True)

@@ -258,3 +258,6 @@ def test_on_call_commander_posts_updates_subject_to_approval(incident, rule) -> 
     assert isinstance(post_update(incident, by=engineer, audience="internal", text="Checking the logs"), Update)
     with pytest.raises(ForbiddenError):
         submit_update(incident, engineer, "public")
+    take_command(incident, by=PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"]))
+    with pytest.raises(ForbiddenError):
+        submit_update(incident, engineer, "stakeholder")

@@ -7,6 +7,7 @@ from apps.accounts.visibility import get_internal_visibility
 from apps.checklists import lifecycle as checklists
 from apps.communications.updates.incident_status import build_status
 from apps.communications.updates.lifecycle import post_update
+from apps.dashboard.situation import Situation
 from apps.detection.models import IncidentDetection
 from apps.incidents import lifecycle, merging, scope
 from apps.metrics.definitions import FALSE_ALARM_RATE
@@ -96,12 +97,12 @@ def test_rollback_of_a_duplicate_is_shown_for_its_environment_only(scenario):
     assert list_milestone_names(survivor).count("declared") == 1
     assert "finished" not in list_milestone_names(survivor, anonymous=True)
     assert "rollback.succeeded" in [mark["kind"] for mark in build_chart(survivor).marks]
-    assert incident_progress.get_forecast(survivor)
+    assert incident_progress.forecast_recovery(survivor)
 
     other = merging.merge(survivor, declare_in_other_service(scenario.organisation), by=scenario.rae)
     assert "finished" not in list_milestone_names(other)
     assert [mark["kind"] for mark in build_chart(other).marks] == ["incident.declared"]
-    assert incident_progress.get_forecast(other) is None
+    assert incident_progress.forecast_recovery(other) is None
 
 
 def test_failed_rollback_of_a_duplicate_is_retried_in_its_own_environment(scenario, browser_for):
@@ -114,11 +115,11 @@ def test_failed_rollback_of_a_duplicate_is_retried_in_its_own_environment(scenar
     fallback = find_fallback(run, {**load_plan(run), "if_it_fails": "only-hosting"}, run.steps.all())
     browser = browser_for(scenario.rae)
     assert browser.get(fallback.url, follow=True).context["incident"].environment == scenario.environment
-    next_step = incident_progress.get_next_step(survivor, scenario.rae)
-    form_incident = browser.get(next_step.url, follow=True).context["incident"]
+    proposal_url = browser.get(survivor.get_absolute_url()).context["propose_again_url"]
+    form_incident = browser.get(proposal_url, follow=True).context["incident"]
     assert form_incident == survivor
     assert form_incident.environment == scenario.environment
 
     responder = create_responder_for(survivor.service)
     restricted = scope.for_viewer(survivor, get_internal_visibility(responder))
-    assert incident_progress.get_next_step(restricted, responder) is None
+    assert Situation(restricted, responder).current_run is None

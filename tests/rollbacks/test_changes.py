@@ -12,7 +12,7 @@ from apps.communications.updates.fact_check import list_data_losses
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE
 from apps.metrics.selection import Selection
-from apps.rollbacks import incident_progress, lifecycle
+from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from rollback_portal.client.watching import run_lines
 from tests.accounts.conftest import sign_in
@@ -50,9 +50,8 @@ def failed(scenario: Scenario) -> Rollback:
     return run
 
 
-def test_summaries_list_changes_without_quoting_provider_error(scenario: Scenario, failed: Rollback) -> None:
-    next_step = incident_progress.get_next_step(scenario.incident, None)
-    for summary in (failed.reason, format_ended_message(failed), str(next_step)):
+def test_summaries_list_changes_without_quoting_provider_error(failed: Rollback) -> None:
+    for summary in (failed.reason, format_ended_message(failed)):
         assert failed.steps.get(position=2).message not in summary
         assert all(word in summary for word in (*FLAG_NAMES, "422"))
     assert effects(failed) == {1: "changed", 2: "unchanged", 3: "unchanged"}

@@ -9,7 +9,6 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.communications.notifications.run_messages import build_stopped_message
-from apps.rollbacks import incident_progress
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
@@ -74,7 +73,7 @@ def test_every_channel_shows_the_same_summary(scenario: Scenario, stuck: Rollbac
     texts = [
         compact_html(browser.get(f"/rollbacks/{stuck.pk}/")),
         decision_page,
-        str(incident_progress.get_next_step(scenario.incident, None)),
+        compact_html(browser.get(scenario.incident.get_absolute_url())),
         "\n".join(run_lines(serialize_rollback(stuck))),
         message.body,
     ]

@@ -92,7 +92,7 @@ def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_roll
     assert "The run is blocked until the rollback freeze is lifted." in page
     assert "progress-stopped" in page
     assert "Starting the next step." not in page
-    assert incident_progress.get_forecast(scenario.incident).healthy_at is None
+    assert incident_progress.forecast_recovery(scenario.incident) is None
 
 
 def test_run_page_tracks_worker_availability(scenario: Scenario) -> None:
@@ -100,10 +100,10 @@ def test_run_page_tracks_worker_availability(scenario: Scenario) -> None:
     # `were` is the worker count that the page last saw.
     browser, poll_url = sign_in(scenario.rae), f"{reverse('rollbacks:workers', args=[rollback.pk])}?were="
     assert "The background worker is not running. The run cannot continue." in compact_html(browser.get(f"{poll_url}1"))
-    assert incident_progress.get_forecast(scenario.incident).healthy_at is None
+    assert incident_progress.forecast_recovery(scenario.incident) is None
     worker.write_heartbeat()
     assert "Starting the next step." in compact_html(browser.get(f"{poll_url}0"))
-    assert incident_progress.get_forecast(scenario.incident).healthy_at is not None
+    assert incident_progress.forecast_recovery(scenario.incident) is not None
 
 
 def test_run_blocked_by_another_freeze_does_not_resume(

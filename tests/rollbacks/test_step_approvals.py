@@ -16,10 +16,10 @@ from apps.approvals.requests.expiry import process_deadlines
 from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop, step_approvals
-from apps.rollbacks.incident_progress import get_next_step
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
 from apps.rollbacks.models import Attempt, Rollback, Step
+from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
 from tests.errors import raises_code
@@ -69,10 +69,10 @@ def test_run_waits_at_step_and_continues_once_approved(scenario: Scenario, tess:
     assert count_attempts(rollback) == 0
     assert approval_request in questions.list_awaiting_vote(tess)
     assert approval_request not in questions.list_awaiting_vote(scenario.rae)
-    for person, label in ((tess, "Waiting for your approval"), (scenario.rae, "Waiting for approval")):
-        step = get_next_step(scenario.incident, person)
-        assert step
-        assert (step.title, step.url) == (label, approval_request.url)
+    for person in (tess, scenario.rae):
+        html = sign_in(person).get(scenario.incident.get_absolute_url()).text
+        first_panel = html.partition('id="decision"')[2].partition('id="warnings"')[0]
+        assert str(approval_request.pk) in first_panel
     vote(approval_request, tess)
     rollback = scenario.run(rollback)
     assert rollback.state == "succeeded"

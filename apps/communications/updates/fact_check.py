@@ -17,7 +17,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page.situation import format_error_rate
 from apps.incidents.states import IncidentState
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.incident_progress import get_forecast
+from apps.rollbacks.incident_progress import forecast_recovery
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Visibility
 
@@ -99,13 +99,12 @@ def collect_facts(incident: Incident) -> IncidentFacts:
             failing_percents.append(readings.error_percent or 0)
 
     is_rolling_back = incident.state == IncidentState.ROLLING_BACK
-    forecast = get_forecast(incident) if is_rolling_back else None
     return IncidentFacts(
         now=now,
         is_rolling_back=is_rolling_back,
         error_rate_text=format_error_rate(max(failing_percents, default=None)),
         losses=list_data_losses(incident),
-        healthy_at=forecast.healthy_at if forecast else None,
+        healthy_at=forecast_recovery(incident) if is_rolling_back else None,
     )
 
 

@@ -150,14 +150,6 @@ class FailureSummary:
         row_lines = [f"{row.label}: {row.text}" for row in self.rows]
         return sentences + row_lines
 
-    @property
-    def brief(self) -> str:
-        """What failed, why, and what may have been left changed, as one paragraph."""
-        omitted_keys = {Effect.UNCHANGED, "not_run", "live"}
-        changes = [f"{row.label}: {row.text}" for row in self.rows if row.key not in omitted_keys]
-        sentences = [self.headline, self.error, *changes]
-        return " ".join(as_sentence(sentence) for sentence in sentences if sentence)
-
 
 def load_summary(rollback: Rollback) -> FailureSummary | None:
     """Load the run's plan and steps, then call `build_summary`."""

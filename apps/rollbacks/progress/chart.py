@@ -11,6 +11,7 @@ from django.db.models.functions import Cast
 from django.utils import timezone
 
 from apps.checks.readings import Point, Readings, exceeds_threshold, get_chart_metrics, get_error_rate_series
+from apps.core.precompiled import Precompiled
 from apps.deployments.models import Deployment
 from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events as incident_events
@@ -131,13 +132,13 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
 
 def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
     """Return chart markers for the incident's latest notable events, oldest first. `external` readers see fewer."""
+    marked_at: F | Precompiled
     if external:
         styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
-        time_overrides = []
+        marked_at = F("occurred_at")
     else:
         styles = MARKER_STYLES
-        # Some markers use another time than their event's: "Rollback sent" is at the first provider call, if any.
-        time_overrides = [When(kind=kind, then=style.time_query) for kind, style in styles.items() if style.time_query]
+        marked_at = Precompiled(Event, _build_marker_time, DateTimeField())
 
     # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
     other_runs = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
@@ -146,15 +147,21 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
     incident_filter = build_incident_filter(incident.pk)
     local_runs = Rollback.objects.filter(incident_filter, environment=incident.environment_id)
     is_relevant = Q(incident=incident) | Q(subject_id__in=local_runs.values_list(Cast("pk", TextField())))
-    marked_at = Case(*time_overrides, default=F("occurred_at"), output_field=DateTimeField())
     latest_events = (
         Event.objects.filter(incident_filter, is_relevant, kind__in=styles)
         .exclude(subject_id__in=other_run_ids)
         .annotate(marked_at=marked_at)
         .filter(marked_at__isnull=False)
-        .order_by("-marked_at")[:MAX_MARKERS]
+        .order_by("-marked_at")
+        .values_list("kind", "marked_at")[:MAX_MARKERS]
     )
-    return [_build_marker(event.kind, event.marked_at, external) for event in reversed(list(latest_events))]
+    return [_build_marker(kind, at, external) for kind, at in reversed(list(latest_events))]
+
+
+def _build_marker_time() -> Case:
+    """Some markers use another time than their event's: "Rollback sent" is at the first provider call, if any."""
+    overrides = [When(kind=kind, then=style.time_query) for kind, style in MARKER_STYLES.items() if style.time_query]
+    return Case(*overrides, default=F("occurred_at"), output_field=DateTimeField())
 
 
 def _build_marker(kind: str, at: datetime, external: bool) -> dict[str, object]:

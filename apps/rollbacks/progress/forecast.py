@@ -12,7 +12,6 @@ from uuid import UUID
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState, StepState
 
@@ -57,12 +56,6 @@ def find_step_awaiting_approval(steps: Iterable[Step]) -> Step | None:
     return next(
         (step for step in steps if step.state == StepState.PENDING and step.agreement == StepApprovalState.ASKED), None
     )
-
-
-def get_recovery_target_at(rollback: Rollback) -> datetime | None:
-    """Return the playbook's target time for recovery, counted from the start of the incident."""
-    minutes = get_definition(rollback.revision).target_minutes
-    return rollback.incident.started_at + timedelta(minutes=minutes) if minutes else None
 
 
 def estimate_duration(steps: Iterable[Step]) -> timedelta:

@@ -56,15 +56,15 @@ def get_page(browser, url):
     return response
 
 
-def get_next_step(browser, fleet):
-    return get_page(browser, fleet.incident.get_absolute_url()).context["situation"].next
+def get_incident_page(browser, fleet):
+    return get_page(browser, fleet.incident.get_absolute_url())
 
 
 def test_proposal_form_leads_from_the_incident_to_a_staged_rollback(fleet):
     scope.add_environments(fleet.incident, [fleet.eu], by=fleet.rae)
     lossy = publish_lossy_playbook(fleet).playbook.slug
     browser = sign_in(fleet.rae)
-    form_url = get_next_step(browser, fleet).url
+    form_url = get_incident_page(browser, fleet).context["situation"].next.url
     assert form_url.startswith(NEW_URL)
     response = get_page(browser, form_url)
     assert fleet.list_changed() == []
@@ -149,7 +149,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     assert context["ballot"]["joint_request"].losses == ["New carts are lost."]
     assert f"Only in {fleet.us}:</b> New carts are lost." in get_page(browser, url).text
     assert list_violations(get_page(browser, f"{url}progress/").content.decode()) == []
-    assert get_next_step(browser, fleet).url == url
+    assert f'action="{url}approval/' in get_incident_page(browser, fleet).text
     assert browser.get(reverse("approvals:detail", args=[member.approval_request_id])).url == url
     assert b"data-approve>" not in get_page(browser, member.get_absolute_url()).content
     assert browser.post(f"{member.get_absolute_url()}approval/", {"plan_hash": member.plan_hash}).url == url
@@ -185,7 +185,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     assert [member.run.environment for member in response.context["progress"].stopped] == [fleet.web]
     assert response.context["progress"].lapses_at > group.waiting_since
     assert response.context["choices"]["continue_permission"]
-    assert get_next_step(browser, fleet).state == "needs_operator"
+    assert get_incident_page(browser, fleet).context["choices"]["continue_permission"]
     assert get_page(browser, get_member(group, fleet.us).get_absolute_url()).context["healthy_at"] is None
     get_page(browser, f"{get_member(group, fleet.web).get_absolute_url()}steps/1/")
 
@@ -193,7 +193,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
         assert browser.post(f"{url}{action}/", {"reason": "Because"}).url == url
     assert fleet.run(group).state == "cancelled"
     again_url = get_page(browser, url).context["propose_again"]["url"]
-    assert get_next_step(browser, fleet).url == again_url
+    assert get_incident_page(browser, fleet).context["propose_again"]["url"] == again_url
     assert [member.values["stage"] for member in get_page(browser, again_url).context["form"].selected] == [
         "1",
         "2",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apps.approvals.ballot import Ballot
-from apps.rollbacks import incident_progress, lifecycle
+from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.deployments.factories import DeploymentFactory
@@ -24,7 +24,8 @@ def test_failed_run_suggests_same_playbook_target_and_inputs(scenario: Scenario)
     rollback = scenario.approve(scenario.propose(PLAYBOOK, older, impact="No one can pay"))
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422)
     assert scenario.run(rollback).state == "failed"
-    browser, url = sign_in(scenario.rae), incident_progress.get_next_step(scenario.incident, scenario.rae).url
+    browser = sign_in(scenario.rae)
+    url = browser.get(scenario.incident.get_absolute_url()).context["propose_again_url"]
     assert serialize_rollback(rollback)["propose_again"]["html_url"].endswith(url)
     assert "data-propose-again" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     form = browser.get(url).context
@@ -49,8 +50,9 @@ def test_incident_reports_a_cancelled_run_and_offers_to_propose_again(scenario: 
     rollback = scenario.approve(scenario.propose())
     lifecycle.cancel(rollback, by=scenario.rae, reason="Fixing forward instead")
     assert scenario.run(rollback).state == "cancelled"
-    next_step = incident_progress.get_next_step(scenario.incident, scenario.rae)
-    assert (next_step.state, next_step.action) == ("cancelled", "Propose again")
+    html = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
+    assert "Cancelled" in html
+    assert "data-propose-again" in html
 
 
 def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario) -> None:
@@ -60,6 +62,5 @@ def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario
     run_json = serialize_rollback(rollback)
     assert (run_json["state"], run_json["go_on_with"]["recommended"]) == ("failed", True)
     assert run_json["propose_again"] is None, "the target is already live"
-    assert run_json["go_on_with"]["html_url"].endswith(
-        incident_progress.get_next_step(scenario.incident, scenario.rae).url
-    )
+    fallback = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).context["fallback"]
+    assert run_json["go_on_with"]["html_url"].endswith(fallback.url)
