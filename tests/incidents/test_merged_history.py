@@ -2,6 +2,7 @@
 
 import pytest
 from django.utils import timezone
+from django.utils.html import escape
 
 from apps.accounts.visibility import get_internal_visibility
 from apps.checklists import lifecycle as checklists
@@ -14,6 +15,7 @@ from apps.metrics.definitions import FALSE_ALARM_RATE
 from apps.metrics.report import get_incident_metrics
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.chart import build_chart
@@ -114,11 +116,12 @@ def test_failed_rollback_of_a_duplicate_is_retried_in_its_own_environment(scenar
     run = Rollback.objects.get(pk=run.pk)
     fallback = find_fallback(run, {**load_plan(run), "if_it_fails": "only-hosting"}, run.steps.all())
     browser = browser_for(scenario.rae)
-    assert browser.get(fallback.url, follow=True).context["incident"].environment == scenario.environment
-    proposal_url = browser.get(survivor.get_absolute_url()).context["propose_again_url"]
-    form_incident = browser.get(proposal_url, follow=True).context["incident"]
-    assert form_incident == survivor
-    assert form_incident.environment == scenario.environment
+    assert browser.get(fallback.url, follow=True).context["environment"] == scenario.environment
+    proposal_url = find_reproposal(run, load_plan(run)).url
+    assert escape(proposal_url) in browser.get(survivor.get_absolute_url()).text
+    form = browser.get(proposal_url, follow=True).context
+    assert form["incident"] == survivor
+    assert form["environment"] == scenario.environment
 
     responder = create_responder_for(survivor.service)
     restricted = scope.for_viewer(survivor, get_internal_visibility(responder))

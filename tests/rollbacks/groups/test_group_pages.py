@@ -9,6 +9,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from django.urls import reverse
+from django.utils.html import escape
 
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.deployments import lifecycle as deployments
@@ -185,7 +186,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     assert [member.run.environment for member in response.context["progress"].stopped] == [fleet.web]
     assert response.context["progress"].lapses_at > group.waiting_since
     assert response.context["choices"]["continue_permission"]
-    assert get_incident_page(browser, fleet).context["choices"]["continue_permission"]
+    assert "Start stage 2 anyway" in get_incident_page(browser, fleet).text
     assert get_page(browser, get_member(group, fleet.us).get_absolute_url()).context["healthy_at"] is None
     get_page(browser, f"{get_member(group, fleet.web).get_absolute_url()}steps/1/")
 
@@ -193,7 +194,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
         assert browser.post(f"{url}{action}/", {"reason": "Because"}).url == url
     assert fleet.run(group).state == "cancelled"
     again_url = get_page(browser, url).context["propose_again"]["url"]
-    assert get_incident_page(browser, fleet).context["propose_again"]["url"] == again_url
+    assert escape(again_url) in get_incident_page(browser, fleet).text
     assert [member.values["stage"] for member in get_page(browser, again_url).context["form"].selected] == [
         "1",
         "2",

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from html import unescape
+
 from apps.approvals.ballot import Ballot
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
@@ -15,6 +18,14 @@ PLAYBOOK = FAILING_PLAYBOOK % ("", "if_it_fails: disaster-recovery")
 FAILING_CHECK = "\n  - {name: It works, check: {path: /api/health, status: 299, within_seconds: 1}}"
 
 
+def get_first_proposal_url(scenario: Scenario, label: str) -> str:
+    """Return the first link in the incident's rollback panel whose text contains `label`."""
+    html = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
+    panel = html.partition('id="decision"')[2]
+    links = re.findall(r'href="(/rollbacks/new/[^"]+)"(.*?)</a>', panel, flags=re.DOTALL)
+    return next(unescape(url) for url, text in links if label in text)
+
+
 def test_failed_run_suggests_same_playbook_target_and_inputs(scenario: Scenario) -> None:
     scenario.publish(RECOVERY_PLAYBOOK)
     older = DeploymentFactory(
@@ -25,7 +36,7 @@ def test_failed_run_suggests_same_playbook_target_and_inputs(scenario: Scenario)
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422)
     assert scenario.run(rollback).state == "failed"
     browser = sign_in(scenario.rae)
-    url = browser.get(scenario.incident.get_absolute_url()).context["propose_again_url"]
+    url = get_first_proposal_url(scenario, "Propose again")
     assert serialize_rollback(rollback)["propose_again"]["html_url"].endswith(url)
     assert "data-propose-again" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     form = browser.get(url).context
@@ -62,5 +73,4 @@ def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario
     run_json = serialize_rollback(rollback)
     assert (run_json["state"], run_json["go_on_with"]["recommended"]) == ("failed", True)
     assert run_json["propose_again"] is None, "the target is already live"
-    fallback = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).context["fallback"]
-    assert run_json["go_on_with"]["html_url"].endswith(fallback.url)
+    assert run_json["go_on_with"]["html_url"].endswith(get_first_proposal_url(scenario, "Propose"))
