@@ -241,6 +241,7 @@ class Provider(ABC):
     requires_runner = False
     discovery_settings: tuple[str, ...] = ()  # settings that are needed to list resources, such as a region
     uses_external_id = False  # forms then show the organisation's external ID
+    inserts_unsubscribe_link = False  # into HTML emails; if False, subscribers get plain text only
     min_poll_seconds = 0.0  # between routine polls, if the provider's rate limit is tight
     rate_limit: RateLimit | None = None  # of a hosting provider; readiness checks use at most a fifth of it
 

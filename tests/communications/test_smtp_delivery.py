@@ -111,3 +111,4 @@ def test_route_emails_its_recipients(environment, mail, server, amy, ian):
     delivery.deliver_due()
     (email,) = server.mails
     assert "Some pages fail to load." in email.get_body(("plain",)).get_content()
+    assert "Some pages fail to load." in email.get_body(("html",)).get_content()

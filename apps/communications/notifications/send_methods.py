@@ -111,7 +111,8 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
         return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message))
 
     call = build_call(content)
-    if is_email_provider(provider.slug):
+    html_would_lack_link = bool(content.unsubscribe_urls) and not provider.inserts_unsubscribe_link
+    if is_email_provider(provider.slug) and not html_would_lack_link:
         html = render_email(content.subject or content.title, content.text, sender=notification.organisation.name)
         call = _add_optional_parameters(provider, call, html=html)
     if is_paging and not is_pager_follow_up and notification.incident:

@@ -135,6 +135,7 @@ class Mail(Provider):
     account_settings = ("user",)
     actions = (SEND_ACTION,)
     roles = ("mail",)
+    inserts_unsubscribe_link = True
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of recipients, subject and unsubscribe URLs, which prevents header injection."""

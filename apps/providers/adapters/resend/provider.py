@@ -75,6 +75,7 @@ class Resend(Provider):
     hook = SvixScheme()
     actions = (SEND,)
     roles = ("mail",)
+    inserts_unsubscribe_link = True
     support = "https://resend.com/help"
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
