@@ -14,7 +14,9 @@
   function applyAudience(form) {
     const isNote = form.elements.audience.value === "note";
     form.elements.files.disabled = !isNote;
-    if (!hasTypedText(form)) form.elements.text.value = isNote ? "" : form.dataset.defaultText;
+    if (hasTypedText(form)) return;
+    form.elements.text.value = isNote ? "" : form.dataset.defaultText;
+    form.elements.subject.value = ""; // the subject of a discarded template may be meant for a narrower audience
   }
 
   // A link never widens the audience of typed text; only the user's own choice in the form does.

@@ -27,7 +27,7 @@ from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts, group_progress
 from apps.communications.chat.buttons import build_approval_buttons
-from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
+from apps.communications.models import LiveMessage, LiveMessageKind, Notification, PendingUpdate, Route
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.route_matching import has_eligible_route
 from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
@@ -276,6 +276,9 @@ def _build_approval_card(approval_request: ApprovalRequest, connection: Connecti
     """Build the approval card: subject, required approvers, deadline and votes. Mentions only pending approvers."""
     is_open = approval_request.state == ApprovalState.OPEN
     facts = list(_iter_approval_facts([approval_request], is_open))
+    pending_update = PendingUpdate.objects.filter(approval_request=approval_request).first()
+    if pending_update and pending_update.subject:  # the vote covers it, but the title has only the text
+        facts.insert(0, f"Subject: {pending_update.subject}")
     buttons = list(build_approval_buttons([approval_request]))
     if code_changes := find_fetched_changes(approval_request):
         facts.append(code_changes.summary)

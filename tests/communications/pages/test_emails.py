@@ -13,6 +13,8 @@ from apps.communications.subscribers.mailing import email_subscribers
 from apps.communications.updates.lifecycle import post_update
 from apps.core.email_layout import EmailBlock, split_blocks
 from apps.core.exceptions import InvalidInputError
+from apps.providers.adapters.resend.provider import Resend
+from tests.communications import workspace
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.support.subscribing import (
     ADA,
@@ -56,6 +58,19 @@ def test_template_subject_is_delivered(
         assert ("/subscriptions/" in email["html"]) == (recipient == ADA)
 
 
+@pytest.mark.django_db(transaction=True)
+def test_adapter_without_html_unsubscribe_link_sends_plain_text(
+    organisation, incident, ian, provider_simulators, monkeypatch
+):
+    monkeypatch.delattr(Resend, "inserts_unsubscribe_link")  # like a plugin that predates the attribute
+    create_subscriptions(organisation, ADA)
+    email_subscribers(post_update(incident, by=ian, audience="public", text="Links fail."))
+    deliver()
+    (email,) = [email for email in list_emails(provider_simulators) if "Links fail." in email["text"]]
+    assert "/subscriptions/" in email["text"]
+    assert not email.get("html")
+
+
 def test_subject_is_reviewed_and_cannot_change_afterwards(incident, ian, rule, cleo, browser_for):
     approval_request = post_update(incident, by=ian, audience="public", subject="Sorry\nagain", text="Links fail.")
     for path in (approval_request.url, f"/approvals/{approval_request.pk}/"):
@@ -64,6 +79,13 @@ def test_subject_is_reviewed_and_cannot_change_afterwards(incident, ian, rule, c
     assert Update.objects.get().subject == "Sorry again"
     with pytest.raises(DatabaseError), transaction.atomic():
         Update.objects.update(subject="Not reviewed")
+
+
+@pytest.mark.django_db(transaction=True)
+def test_chat_approval_card_shows_the_subject(slack, incident, ian, rule, cleo):
+    post_update(incident, by=ian, audience="public", subject="Sorry again", text="Links fail.")
+    workspace.deliver()
+    assert "Subject: Sorry again" in str(slack.find_message("Pending approval"))
 
 
 def test_subject_with_unfilled_placeholder_is_rejected(incident, ian):
