@@ -23,6 +23,7 @@ urlpatterns = [
     path("stakeholders/stream/", stakeholder_home.home_stream, name="home_stream"),
     path("stakeholders/now/", stakeholder_home.home_poll, name="home_poll"),
     path("stakeholders/history/", stakeholder_home.incident_history, name="history"),
+    path("stakeholders/subscribe/", stakeholder_home.subscription_options, name="subscription_options"),
     path("status/<uuid:pk>/", updates.incident_status, name="status"),
     path("status/<uuid:pk>/stream/", updates.status_stream, name="status_stream"),
     path("status/<uuid:pk>/now/", updates.status_fragment, name="status_poll"),

@@ -48,7 +48,7 @@ def test_existing_user_joins_only_after_accepting(kim: Person, invited: Person) 
     browser = sign_in(kim)
     assert get_active_org_name(browser) == "Zebra"
     inviting_org = invited.organisation
-    assert 'href="/invitations/"' in browser.get("/").text
+    assert f"Invitation to join {inviting_org.name}" in browser.get("/").text
     assert f"Invitation to {inviting_org.name}" in browser.get("/invitations/").text
     # Kim cannot switch to the organisation before accepting.
     browser.post("/profile/organisation/", {"organisation": str(inviting_org.pk)})

@@ -574,6 +574,7 @@ INCIDENTS = {
     "communications:home_poll": SIGNED_IN,
     "communications:home_stream": SIGNED_IN,
     "communications:history": SIGNED_IN,
+    "communications:subscription_options": SIGNED_IN,
     "communications:status": REQUIRES_SEE,
     "communications:status_poll": REQUIRES_SEE,
     "communications:status_stream": REQUIRES_SEE,

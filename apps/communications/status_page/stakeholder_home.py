@@ -21,6 +21,7 @@ from apps.communications.updates.incident_status import WORST_FIRST, IncidentSta
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident, IncidentQuerySet
+from apps.incidents.states import IncidentState
 from apps.incidents.streams import get_audience_visibility
 from apps.timeline.models import Event
 
@@ -51,6 +52,7 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
     since = now - timedelta(days=HISTORY_DAYS)
     incidents = get_incidents(organisation, visibility)
     open_incidents = list(incidents.active().with_related())
+    open_incidents.sort(key=lambda incident: incident.state == IncidentState.MONITORING)  # breaks ties in the next sort
     open_incidents.sort(key=lambda incident: (not incident.environment.is_production, incident.severity))
     resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
     recently_resolved = resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS]

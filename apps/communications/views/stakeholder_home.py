@@ -8,6 +8,7 @@ from django.views.decorators.http import require_GET
 
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
+from apps.communications.models import StatusPage, Subscription
 from apps.communications.status_page.stakeholder_home import TOPIC, build_home, get_incidents
 from apps.core.list_pages import search_queryset
 from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
@@ -17,7 +18,10 @@ from apps.timeline.live import stream
 def render_stakeholder_home(request: Request) -> HttpResponse:
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     home = build_home(request.organisation, get_visibility(request.person))
-    return render(request, "communications/home.html", {"home": home, "cursor": cursor})
+    page = StatusPage.objects.filter(organisation=request.organisation).first()
+    offers_subscriptions = page is not None and (page.open or page.mail_id is not None)
+    context = {"home": home, "cursor": cursor, "offers_subscriptions": offers_subscriptions}
+    return render(request, "communications/home.html", context)
 
 
 @require_GET
@@ -40,3 +44,15 @@ def incident_history(request: Request) -> HttpResponse:
     incidents = get_incidents(request.organisation, get_visibility(request.person))
     page = search_queryset(request, incidents, search_fields=("title",), singular="incident", plural="incidents")
     return render(request, "communications/history.html", {"incidents": page})
+
+
+@require_GET
+def subscription_options(request: Request) -> HttpResponse:
+    """Offer emails about each visible open incident, and the public status page's subscriptions."""
+    subscriptions = Subscription.objects.filter(person=request.person, paused_at=None)
+    context = {
+        "status_page": StatusPage.objects.filter(organisation=request.organisation).first(),
+        "incidents": get_incidents(request.organisation, get_visibility(request.person)).active(),
+        "subscribed_ids": set(subscriptions.values_list("incident_id", flat=True)),
+    }
+    return render(request, "communications/subscription_options.html", context)

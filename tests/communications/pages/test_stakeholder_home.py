@@ -5,20 +5,34 @@ from __future__ import annotations
 from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE
+from apps.communications.models import StatusPage
 from apps.communications.status_page import public_page
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.communications.support.public import amy, open_status_page
+from tests.communications.support.subscribing import mail
 from tests.incidents.factories import IncidentFactory, create_production_environment
 
-__all__ = ["amy", "open_status_page"]
+__all__ = ["amy", "mail", "open_status_page"]
 
 
 def test_home_without_data_does_not_claim_health(environment, stella, browser_for):
     html = browser_for(stella).get("/").content.decode()
     assert "No open incidents" in html
     assert 'data-status="working"' not in html
+    assert "/stakeholders/subscribe/" not in html
+    assert "not enabled" in browser_for(stella).get("/stakeholders/subscribe/").text
+
+
+def test_stakeholder_subscribes_from_the_home_page(open_status_page, mail, incident, stella, browser_for):
+    StatusPage.objects.update(mail=mail)
+    browser = browser_for(stella)
+    follow_url = f"{incident.status_url}subscribe/"
+    assert "/stakeholders/subscribe/" in browser.get("/").text
+    assert follow_url in browser.get("/stakeholders/subscribe/").text
+    browser.post(follow_url)
+    assert "Subscribed</span>" in browser.get("/stakeholders/subscribe/").text
 
 
 def test_most_severe_incident_leads_even_if_unpublished(open_status_page, environment, stella, browser_for):
@@ -29,7 +43,16 @@ def test_most_severe_incident_leads_even_if_unpublished(open_status_page, enviro
     assert home.services[0].component.state == home.services[0].ranges[-1].state == "major_outage"
 
 
-def test_restricted_viewer_sees_only_their_services(open_status_page, incident, browser_for):
+def test_ongoing_outage_leads_over_a_newer_monitored_incident(environment, stella, browser_for):
+    ongoing, monitored = IncidentFactory.create_batch(2, environment=environment, severity="P1")
+    lifecycle.start_recovery(monitored)
+    lifecycle.start_monitoring(monitored)
+    response = browser_for(stella).get("/")
+    assert response.context["home"].status.incident == ongoing
+
+
+def test_restricted_viewer_sees_only_their_services(open_status_page, mail, incident, browser_for):
+    StatusPage.objects.update(mail=mail)
     organisation = incident.organisation
     own = IncidentFactory(environment=create_production_environment(organisation, slug="api"), title="The API is slow")
     role = RoleFactory(organisation=organisation, slug="api-readers")
@@ -38,7 +61,7 @@ def test_restricted_viewer_sees_only_their_services(open_status_page, incident, 
     Grant.objects.create(organisation=organisation, role=role, service=own.service, permission_codes=[SEE])
     grants.sync_permissions([role])
     browser = browser_for(PersonFactory(organisation=organisation, roles=[role.slug]))
-    for path in ("/", "/stakeholders/now/", "/stakeholders/history/"):
+    for path in ("/", "/stakeholders/now/", "/stakeholders/history/", "/stakeholders/subscribe/"):
         html = browser.get(path).content.decode()
         assert own.title in html
         assert incident.title not in html
