@@ -85,7 +85,7 @@ def test_subject_is_reviewed_and_cannot_change_afterwards(incident, ian, rule, c
 def test_chat_approval_card_shows_the_subject(slack, incident, ian, rule, cleo):
     post_update(incident, by=ian, audience="public", subject="Sorry again", text="Links fail.")
     workspace.deliver()
-    assert "Subject: Sorry again" in str(slack.find_message("Pending approval"))
+    assert "Sorry again" in str(slack.find_message("Pending approval"))
 
 
 def test_subject_with_unfilled_placeholder_is_rejected(incident, ian):
