@@ -39,7 +39,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.dashboard.urls")),
     path("", include("apps.checklists.urls")),
     path("", include("apps.checks.urls")),
-    path("rollbacks/", include("apps.rollbacks.urls")),
+    path("rollbacks/", include("apps.dashboard.rollback_urls")),
     path("", include("apps.rollbacks.schema_urls")),
     path("freezes/", include("apps.rollbacks.freeze_urls")),
     path("", include("apps.detection.urls")),

@@ -67,10 +67,7 @@ TEAMS = (
             60,
             ("/share/probe",),
             ("new-share-links", "share-signing-v2"),
-            (
-                "Share links created since the release were signed with the new key and will stop working. "
-                "They can be resent.",
-            ),
+            ("Share links created since the release will stop working until resent.",),
             ({"id": "0042_share_key_id", "kind": "additive", "reversible": True},),
             ({"name": "SHARE_SIGNING_KEY_ID"},),
         ),

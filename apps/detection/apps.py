@@ -14,11 +14,9 @@ class DetectionConfig(AppConfig):
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.core.periodic_tasks import register_periodic_task
         from apps.detection import (
-            alert_incidents,
             alerts,
             merging,
             pre_approvals,
-            received_alerts,
             thresholds,
             watch_polling,
         )
@@ -26,7 +24,6 @@ class DetectionConfig(AppConfig):
         from apps.incidents.health import register_measurement_source
         from apps.incidents.merging import register_merge_handler
         from apps.providers.connections.webhooks import hook_received
-        from apps.rollbacks.declaration import AlertSource, register_alert_source
         from apps.timeline.audit_log import event_recorded
 
         # Approval requests: called when the last vote decides a request, or when it expires.
@@ -42,7 +39,6 @@ class DetectionConfig(AppConfig):
         hook_received.connect(alerts.handle_webhook)
 
         register_merge_handler(merging.move_signals)
-        register_alert_source(AlertSource(received_alerts.get_visible_alerts, alert_incidents.attach_alert))
 
         # Pages: the health of each environment.
         register_measurement_source(thresholds.iter_measurements)

@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Protocol
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils import timezone
 from django.utils.text import Truncator
@@ -28,17 +26,7 @@ MAX_TITLE_LENGTH = 200
 
 
 @dataclass(frozen=True)
-class AlertSource:
-    """The operations on alerts, whose app this one cannot import."""
-
-    get_visible: Callable[[Person], QuerySet[Any]]
-    attach: Callable[[UUID, Incident], None]
-
-
-_alert_sources: list[AlertSource] = []
-
-
-class SourceAlert(Protocol):
+class SourceAlert:
     """The alert from which a rollback starts."""
 
     pk: UUID
@@ -46,24 +34,19 @@ class SourceAlert(Protocol):
     environment_id: UUID | None
     began_at: datetime | None
     ended_at: datetime | None
+    attach_to: Callable[[Incident], None]
+
+
+AlertLookup = Callable[[Person, UUID], SourceAlert | None]
 
 
 class ConcurrentDeclarationError(ApplicationError):
     """Another incident was declared during planning. It has taken the planned number, and may be the same outage."""
 
 
-def register_alert_source(source: AlertSource) -> None:
-    """Register the source of the alerts from which a rollback can start."""
-    _alert_sources.append(source)
-
-
-def get_visible_alerts(person: Person) -> QuerySet[Any]:
-    return _alert_sources[0].get_visible(person)
-
-
 def attach_alert_on_commit(alert: SourceAlert, incident: Incident) -> None:
     """Attach the alert in its own transaction, because alert ingestion takes the same locks in the opposite order."""
-    transaction.on_commit(lambda: _alert_sources[0].attach(alert.pk, incident), robust=True)
+    transaction.on_commit(lambda: alert.attach_to(incident), robust=True)
 
 
 def get_proposal_url(environment_id: UUID, live: Deployment | None) -> str:

@@ -5,13 +5,10 @@ from django.urls import path
 from apps.rollbacks import views
 from apps.rollbacks.groups.views import actions as group_actions
 from apps.rollbacks.groups.views import pages as group_pages
-from apps.rollbacks.groups.views import proposal as group_proposal
 from apps.rollbacks.views import runner_jobs, still_running
 
-app_name = "rollbacks"
 urlpatterns = [
     path("", views.rollback_list, name="list"),
-    path("new/", views.new_rollback, name="new"),
     path("log/", views.rollback_log, name="log"),
     path("advice/severity/", views.severity_suggestion, name="severity_suggestion"),
     path("advice/<uuid:incident>/", views.advice_page, name="advice"),
@@ -19,7 +16,6 @@ urlpatterns = [
     path("advice/<uuid:incident>/choices/", views.create_choice, name="create_choice"),
     path("dry-runs/<slug:slug>/", views.dry_run_page, name="dry_run"),
     path("roll-forward/<uuid:environment>/", views.roll_forward, name="roll_forward"),
-    path("groups/new/", group_proposal.new_group, name="new_group"),
     path("groups/<uuid:pk>/", group_pages.group_detail, name="group"),
     path("groups/<uuid:pk>/stream/", group_pages.group_stream, name="group_stream"),
     path("groups/<uuid:pk>/progress/", group_pages.group_progress, name="group_progress"),

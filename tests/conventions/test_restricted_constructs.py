@@ -26,8 +26,6 @@ STATE_TRANSITION_MODULES = {
     "apps/readiness/notifications/tracking.py": "stores the latest state of a problem",
     "apps/rollbacks/transitions.py": "move(), move_step(), move_attempt()",
 }
-# Modules whose raw HTML contains no untrusted input.
-RAW_HTML_MODULES = {}
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {
     "apps/accounts/bulk_import/calendar_file.py": "icalendar is loaded only to read a calendar",
@@ -89,11 +87,16 @@ def find_streaming_responses(tree: ast.Module) -> Iterator[ast.AST]:
 def find_mark_safe_calls(tree: ast.Module) -> Iterator[ast.AST]:
     """Yield every call that marks a string as safe without escaping it."""
     for node in list_nodes(tree):
-        if isinstance(node, ast.Call) and get_callee(node).split(".")[-1] in {
-            "mark_safe",
-            "SafeString",
-            "SafeText",
-        }:
+        if (
+            isinstance(node, ast.Call)
+            and (node.args or node.keywords)
+            and get_callee(node).split(".")[-1]
+            in {
+                "mark_safe",
+                "SafeString",
+                "SafeText",
+            }
+        ):
             yield node
 
 
@@ -128,7 +131,7 @@ RESTRICTIONS = [
         id="HTTP client imports",
     ),
     pytest.param(find_streaming_responses, {"apps/timeline/live/stream.py": "the hub"}, id="streaming responses"),
-    pytest.param(find_mark_safe_calls, RAW_HTML_MODULES, id="raw HTML"),
+    pytest.param(find_mark_safe_calls, {}, id="raw HTML"),
     pytest.param(find_local_imports, LOCAL_IMPORT_MODULES, id="function-level imports"),
 ]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -21,7 +22,7 @@ from apps.incidents.models import Incident
 from apps.rollbacks import proposals
 from apps.rollbacks.advice import reproposal
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.declaration import ConcurrentDeclarationError
+from apps.rollbacks.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.views import proposal_origin
@@ -31,16 +32,16 @@ from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 
 @require_http_methods(["GET", "POST"])
-def new_rollback(request: Request) -> HttpResponse:
+def new_rollback(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
     """The proposal form. A POST with `refresh` only renders it again, for the selected playbook and target."""
-    return retry_concurrent_declaration(_handle_request, request)
+    return retry_concurrent_declaration(partial(_handle_request, alert_lookup=alert_lookup), request)
 
 
-def _handle_request(request: Request) -> HttpResponse:
+def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
     incident = proposal_origin.find_incident(request)
     if incident and "again" in request.GET:  # the ID of an earlier run to propose again
         _prefill_from_run(request, incident)
-    alert = proposal_origin.find_alert(request)
+    alert = proposal_origin.find_alert(request, alert_lookup)
     environment = proposal_origin.find_environment(request, incident, alert)
     if environment is None:
         return proposal_origin.choose_environment(request, alert)

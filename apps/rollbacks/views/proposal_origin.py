@@ -21,8 +21,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import build_environment_picker
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
-from apps.rollbacks import declaration
-from apps.rollbacks.declaration import SourceAlert
+from apps.rollbacks.declaration import AlertLookup, SourceAlert
 from apps.rollbacks.groups.proposals import MAX_MEMBERS
 from apps.rollbacks.views.proposal_form import SelectionForm
 
@@ -40,12 +39,12 @@ def find_incident(request: Request) -> Incident | None:
     return incident
 
 
-def find_alert(request: Request) -> SourceAlert | None:
+def find_alert(request: Request, alert_lookup: AlertLookup) -> SourceAlert | None:
     """Return the alert that the request names, if any. Raises `NotFoundError`."""
     alert_id = _parse_id(request, "alert")
     if alert_id is None:
         return None
-    alert: SourceAlert | None = declaration.get_visible_alerts(request.person).filter(pk=alert_id).first()
+    alert = alert_lookup(request.person, alert_id)
     if alert is None:
         raise NotFoundError("Not found.")
     return alert

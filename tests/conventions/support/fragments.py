@@ -7,7 +7,9 @@ from typing import Any
 
 from tests.conventions.roots import RootElementParser
 
-PARTIAL_RE = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">(.*?)</hx-partial>', re.DOTALL)
+PARTIAL_RE = re.compile(
+    r'<hx-partial hx-target="#([^"]+)" hx-swap="(outerMorph|innerHTML)">(.*?)</hx-partial>', re.DOTALL
+)
 
 
 def list_violations(rendered: str) -> list[tuple[Any, ...]]:
@@ -16,9 +18,9 @@ def list_violations(rendered: str) -> list[tuple[Any, ...]]:
     assert partials
     assert PARTIAL_RE.sub("", rendered).strip() == ""
     violations: list[tuple[Any, ...]] = []
-    for target, html in partials:
+    for target, swap, html in partials:
         parser = RootElementParser(html)
-        if parser.roots != [target] or parser.loose_text:
+        if swap == "outerMorph" and (parser.roots != [target] or parser.loose_text):
             violations.append((target, "roots", parser.roots, parser.loose_text))
         # A form would carry one user's CSRF token to every viewer.
         if parser.forms or "csrf" in html:

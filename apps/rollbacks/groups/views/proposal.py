@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 
 from django.contrib import messages
@@ -23,7 +24,7 @@ from apps.incidents.models import Incident
 from apps.incidents.scope import MAX_ENVIRONMENTS
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
-from apps.rollbacks.declaration import ConcurrentDeclarationError
+from apps.rollbacks.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.pages import get_progress_or_404
@@ -48,15 +49,15 @@ SELECTED = {"selected": "on"}
 
 
 @require_http_methods(["GET", "POST"])
-def new_group(request: Request) -> HttpResponse:
+def new_group(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
     """Show or submit the form that proposes a rollback of several environments.
 
     A POST that only changes the form (applying a stage preset, adding or editing an environment) re-renders it.
     """
-    return retry_concurrent_declaration(_handle_request, request)
+    return retry_concurrent_declaration(partial(_handle_request, alert_lookup=alert_lookup), request)
 
 
-def _handle_request(request: Request) -> HttpResponse:
+def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
     person = request.person
     incident = proposal_origin.find_incident(request)
     may_in_any_scope(person, PROPOSE).raise_if_denied()
@@ -79,7 +80,9 @@ def _handle_request(request: Request) -> HttpResponse:
     if not listed and incident is None:
         return redirect("rollbacks:new")
     selected = [environment for environment in listed if rows[environment.pk].get("selected")]
-    submission = Submission(request, selected or listed[:1], incident, proposal_origin.find_alert(request))
+    submission = Submission(
+        request, selected or listed[:1], incident, proposal_origin.find_alert(request, alert_lookup)
+    )
     form = GroupProposalForm(submission.incident, person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
     if not is_submitted:
         return _render_form(submission, form, add_form)
