@@ -23,7 +23,7 @@ from apps.rollbacks.views.pages import (
     worker_status_fragment,
 )
 from apps.rollbacks.views.panel import panel_fragment
-from apps.rollbacks.views.proposal import new_rollback, roll_forward
+from apps.rollbacks.views.proposal import roll_forward
 from apps.rollbacks.views.step import create_decision, readings_fragment, step_decision
 
 __all__ = [
@@ -40,7 +40,6 @@ __all__ = [
     "create_resumption",
     "dry_run_page",
     "health_fragment",
-    "new_rollback",
     "panel_fragment",
     "plan_changes",
     "plan_json",
