@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[1]
 IMAGES_DIR = ROOT / "docs" / "images"
 DEMO_DOMAIN = "motion-mavericks.example"
 DESKTOP_VIEWPORT, PHONE_VIEWPORT = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
-MAX_IMAGE_BYTES = 200_000
+MAX_IMAGE_BYTES = 250_000
 CHROMIUM = os.environ.get("CHROMIUM") or "/usr/bin/chromium"
 
 
@@ -121,7 +121,7 @@ def main() -> None:
     with sync_playwright() as playwright:
         path = CHROMIUM if Path(CHROMIUM).exists() else None
         arguments = ["--no-sandbox"] if os.geteuid() == 0 else []
-        browser = playwright.chromium.launch(executable_path=path, args=arguments)
+        browser = playwright.chromium.launch(executable_path=path, args=[*arguments, "--font-render-hinting=none"])
         capture_walkthrough(Demo(browser, f"http://localhost:{options.port}", password))
         browser.close()
 
