@@ -19,7 +19,8 @@ from tests.stories.cast import (
 from tests.stories.demo import Demo
 
 # Filters show the same page with fewer rows; drafts are covered by playbooks/test_editor_in_browser.
-EXCLUDED_PATHS_RE = re.compile(r"/(static|api|hooks|schema|accounts/logout|gallery|draft)/|/plan/$|\?")
+# Feeds and downloads have a file extension.
+EXCLUDED_PATHS_RE = re.compile(r"/(static|api|hooks|schema|accounts/logout|gallery|draft)/|/plan/$|\?|\.[a-z]+$")
 MAX_PAGE_TYPES = 70
 MIN_PAGES_BY_ROLE = {"admin": 25, "stakeholder": 2}  # distinct page types
 
@@ -74,6 +75,6 @@ def crawl(page: Page, url: str) -> Iterator[str]:
 
 def normalise_path(path: str) -> str:
     """Replace the IDs, names, numbers and query values in a path with placeholders."""
-    path = re.sub(r"^/(playbooks|connections/new)/(?!new/)[^/]+/", r"/\1/NAME/", path)
+    path = re.sub(r"^/(playbooks|connections/new|people/roles|drills/playbooks)/(?!new/)[^/]+/", r"/\1/NAME/", path)
     path = re.sub(r"[0-9a-f]{8}-[0-9a-f-]{27}", "ID", path)
     return re.sub(r"=[^&]*", "=", re.sub(r"/\d+/", "/N/", path))
