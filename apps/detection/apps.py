@@ -13,13 +13,7 @@ class DetectionConfig(AppConfig):
         """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.core.periodic_tasks import register_periodic_task
-        from apps.detection import (
-            alerts,
-            merging,
-            pre_approvals,
-            thresholds,
-            watch_polling,
-        )
+        from apps.detection import alerts, merging, pre_approvals, thresholds, watch_polling
         from apps.detection.verification import polling, retries
         from apps.incidents.health import register_measurement_source
         from apps.incidents.merging import register_merge_handler

@@ -39,7 +39,7 @@ def test_image_label_and_kustomization_match_version() -> None:
 def test_version_is_shown_in_ui_api_and_readyz(db: None) -> None:
     client = Client()
     client.force_login(PersonFactory(roles=["admin"]).user)
-    assert f"<span>Rollback Portal {VERSION}</span>" in client.get("/").content.decode()
+    assert f">Rollback Portal {VERSION}<" in client.get("/").content.decode()
     assert client.get("/api/v1/openapi.json").json()["info"]["version"] == VERSION
     assert client.get("/readyz").json()["version"] == VERSION
 
