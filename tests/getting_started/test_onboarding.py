@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from django.template.loader import render_to_string
 from django.test import Client
+from django.utils.html import strip_tags
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.sign_in import first_administrator
@@ -90,7 +91,8 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     assert get_missing_step() == "No one can approve a rollback until Ben accepts the invitation."
     progress = OnboardingProgress(Person.objects.get(email=ANA))
     assert (progress.has_playbook, progress.has_target, progress.has_approver) == (True, True, False)
-    assert "v2.31.0 → v2.30.4" in ana.get("/start/dry-run/").content.decode()
+    dry_run_words = strip_tags(ana.get("/start/dry-run/").text).split()
+    assert "v2.31.0 to v2.30.4" in " ".join(dry_run_words)
 
 
 @pytest.mark.parametrize(
