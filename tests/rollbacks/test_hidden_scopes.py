@@ -88,7 +88,7 @@ def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet):
     fleet.reject_changes(fleet.us)
     run = get_member(fleet.run(group), fleet.us)
     pages = [subject.get_absolute_url() for subject in (run, get_member(group, fleet.eu), group)]
-    urls = [*pages, *(f"{page}progress/" for page in pages)]
+    urls = [*pages, *(f"{page}progress/" for page in pages), f"{pages[1]}actions/"]
     viewer = create_user(fleet, fleet.eu, [*READ, "propose"])
 
     def list_urls_containing(text, person):
@@ -102,7 +102,7 @@ def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet):
     assert list_urls_containing(str(fleet.incident.pk), viewer) == []
     assert list_urls_containing(forward_url, viewer) == []
     set_grant(Role.objects.get(slug="owner"), fleet.web.service, permission_codes=["see"], by=SYSTEM)
-    assert list_urls_containing(forward_url, viewer) == [pages[1], f"{pages[1]}progress/"]
+    assert list_urls_containing(forward_url, viewer) == [pages[1], f"{pages[1]}actions/"]
 
 
 def test_hidden_title_cannot_be_guessed_by_searching(fleet):

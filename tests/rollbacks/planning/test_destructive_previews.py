@@ -119,9 +119,10 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
         "before-restore",
         "This step cannot be interrupted once sent to Foreign.",
         "foreign.example/support",
-        "Type the service name <code>portal</code>",
     ):
         assert expected_text in page, expected_text
+    approver_page = browser_for(theo).get(f"/rollbacks/{rollback.pk}/").text
+    assert "Type the service name <code>portal</code>" in approver_page
     previews = api_client_for(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
     assert previews[0]["lost_seconds"] == 45 * 60
     assert previews[0]["loses"] == LOSS_MESSAGE
