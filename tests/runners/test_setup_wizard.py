@@ -43,7 +43,7 @@ def test_wizard_adds_a_runner_and_reaches_the_dry_run(transactional_db: None, se
             expect(page.locator('[name="releases"]').first).to_have_value("v1")  # v3 is newer than the live release
             page.get_by_role("button", name="Mark as known good").click()
             page.get_by_role("link", name="Start dry run").click()
-            expect(page.get_by_text("v2 → v1")).to_be_visible()
+            expect(page.locator(".release-change")).to_have_text("v2 to v1")
         finally:
             process.kill()
 
