@@ -22,7 +22,7 @@ x-logging: &logging
   options: {max-size: 10m, max-file: "3"}
 
 x-portal: &portal
-  image: "${PORTAL_IMAGE:-rollback-portal:0.6.0}"
+  image: "${PORTAL_IMAGE:-rollback-portal:0.7.0}"
   pull_policy: never # the prepare service builds or pulls the image; with `build` here, each service would build it
   restart: unless-stopped
   read_only: true
