@@ -18,7 +18,7 @@ django.setup(set_prefix=False)
 from rollback_portal.request_handling import ThreadPoolHandler  # noqa: E402
 from rollback_portal.warm_up import warm_up  # noqa: E402
 
-warm_up()
+warm_up("pages")
 gc.freeze()  # exclude what the warm-up loaded from garbage collection
 thread_watchdog.install()
 application = ThreadPoolHandler()

@@ -1,4 +1,4 @@
-"""The Celery app. Tasks are only wake-up hints: the work is stored in Postgres, which every worker polls."""
+"""The worker's entry point: the Celery app, and the threads that start and stop with it."""
 
 import logging
 import os
@@ -6,8 +6,9 @@ import threading
 from typing import TYPE_CHECKING
 
 import django
-from celery import Celery, signals
+from celery import signals
 
+from apps.core.celery import app
 from rollback_portal import thread_watchdog
 
 if TYPE_CHECKING:
@@ -16,8 +17,6 @@ if TYPE_CHECKING:
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 os.environ.setdefault("CELERY_SKIP_CHECKS", "1")  # Celery would run Django's system checks and discard the result
 
-app = Celery("rollback_portal")
-app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
 
 logger = logging.getLogger(__name__)
@@ -53,7 +52,7 @@ def start_polling(**_: object) -> None:
     from rollback_portal import worker_watchdog
     from rollback_portal.warm_up import warm_up
 
-    warm_up()
+    warm_up("tasks")
     poller = Poller()
     poller.start()
     worker_watchdog.start(poller)

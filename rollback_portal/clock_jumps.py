@@ -13,6 +13,7 @@ from django.db.models import Max
 from apps.checks.models import Probe, ProbeRound
 from apps.communications.models import LiveMessage, Notification
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.deployments.models import Environment
 from apps.detection.models import Watch
 from apps.detection.verification.observations import restart_after_clock_jump
@@ -46,6 +47,14 @@ class ClockMonitor:
                 timedelta(seconds=round(backward_jump.total_seconds())),
             )
         self.last_seen_at = now
+
+
+_monitor = ClockMonitor()
+
+
+@periodic_task("detect clock jumps", interval_seconds=3)
+def detect_clock_jump() -> None:
+    _monitor.check()
 
 
 def reschedule_after_jump(now: datetime) -> None:

@@ -31,7 +31,6 @@ from apps.checks.probe_interval import measure_intervals
 from apps.communications.models import Notification
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
-from apps.core.periodic_tasks import PERIODIC_TASKS
 from apps.deployments.models import Environment
 from apps.providers.models import RunnerState
 from apps.providers.runners.outages import get_runners_in_use
@@ -109,9 +108,7 @@ def _collect_engine_gauges(engine: EngineStatus) -> Iterator[Metric]:
         yield GaugeMetricFamily("portal_self_test_age_seconds", "Age of the latest passed self-test.", age_seconds)
     freeze_counts: dict[str, float] = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
     yield _build_labelled_gauge("portal_rollback_freezes", "Active rollback freezes.", ["cause"], freeze_counts)
-    failure_counts: dict[str, float] = {task.name: 0 for task in PERIODIC_TASKS}
-    for failing_task in task_health.list_failing_tasks(engine.workers):
-        failure_counts[failing_task.name] = failing_task.failure_count
+    failure_counts = task_health.count_failures(engine.workers)
     failures_help = "Items that a periodic task keeps failing on. A failure of the whole task counts as one."
     yield _build_labelled_gauge("portal_periodic_task_failures", failures_help, ["task"], failure_counts)
 

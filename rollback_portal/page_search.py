@@ -9,7 +9,7 @@ from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 from apps.core.base_path import with_base_path, without_base_path
 from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
@@ -40,6 +40,7 @@ ACTIONS = (
 )
 
 
+@search_source(ResultKind.ACTION, has_suggestions=True)
 def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find the actions that the viewer may perform."""
     candidates = ACTIONS if query.terms else MAIN_ACTIONS
@@ -50,6 +51,7 @@ def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[Se
     return results[:limit]
 
 
+@search_source(ResultKind.PAGE, has_suggestions=True)
 def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find the viewer's menu pages and personal pages. Matches in the title come first."""
     title_matches = []

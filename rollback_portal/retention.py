@@ -18,6 +18,7 @@ from django.db.models import Model, QuerySet
 
 from apps.accounts.models import IdempotentResponse
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.image_models import RegistryImage
 from apps.detection import alert_storage
@@ -55,6 +56,7 @@ class RetentionRule:
     min_days: int = 0
 
 
+@periodic_task("apply retention", interval_seconds=3600)
 def delete_expired() -> int:
     """Delete all expired rows and return their number. Idempotent and safe to run concurrently."""
     retention_days = get_retention_days()

@@ -12,6 +12,7 @@ import holidays
 from django.template import engines
 from django.urls import get_resolver
 
+from apps.core.discovery import ModuleName, discover
 from apps.core.time_zones import get_zone_names
 from apps.playbooks.definition import catalogue
 from apps.playbooks.shipped import load_built_in
@@ -29,8 +30,13 @@ def _pause_garbage_collection() -> Iterator[None]:
 
 
 @_pause_garbage_collection()
-def warm_up() -> None:
-    """Load the URLconf, template libraries, time zones, holidays, providers and shipped playbooks. No queries."""
+def warm_up(*module_names: ModuleName) -> None:
+    """Load hooks, URLs, template libraries, time zones, holidays, providers and shipped playbooks. Runs no queries.
+
+    `module_names` are the apps' modules that only this kind of process needs.
+    """
+    for module_name in ("events", "hooks", *module_names):
+        discover(module_name)
     get_resolver().reverse_dict  # noqa: B018  (the property imports every view and compiles the patterns)
     engines.all()
     get_zone_names()

@@ -20,6 +20,7 @@ from django.test import TransactionTestCase, client
 from django.test.client import store_rendered_templates
 
 from apps.approvals.requests.handlers import register_decision_handlers
+from apps.core.discovery import discover
 from tests import db_cleanup, prepared_statements, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
@@ -84,8 +85,13 @@ def pytest_configure() -> None:
 
 
 def pytest_collection() -> None:
-    """Disable garbage collection while ten thousand tests are collected."""
+    """Disable garbage collection while ten thousand tests are collected, and register every app's callbacks.
+
+    On first use, a test that has patched one of them would register its replacement for the rest of the run.
+    """
     gc.disable()
+    for module_name in ("events", "hooks", "pages"):
+        discover(module_name)
 
 
 def pytest_collection_finish() -> None:

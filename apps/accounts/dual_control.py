@@ -26,6 +26,7 @@ from apps.accounts.permission_codes import (
     PUBLISH_PLAYBOOKS,
     QUERY_DATABASES,
 )
+from apps.core.discovery import Registry
 from apps.core.exceptions import ForbiddenError
 from apps.core.hooks import RequiredHook
 from apps.timeline.audit_log import SYSTEM
@@ -90,7 +91,7 @@ FindPendingCallback = Callable[[Sequence[Model]], list[PendingChange]]
 WithdrawCallback = Callable[[Model, str, Actor, str, Mapping[str, object]], None]
 ReviewerRolesCallback = Callable[[UUID], set[str]]
 ChangeHandler = Callable[[Person, Mapping[str, Any]], object]
-CHANGE_HANDLERS: dict[str, ChangeHandler] = {}  # called with the requester
+CHANGE_HANDLERS: Registry[str, ChangeHandler] = Registry("hooks")  # called with the requester
 
 
 @dataclass(frozen=True)
@@ -107,13 +108,13 @@ _approval_backend: RequiredHook[ApprovalBackend] = RequiredHook("approval backen
 
 
 def register_approval_backend(backend: ApprovalBackend) -> None:
-    """Register the approvals app's callbacks. Call once, from `ready()`."""
+    """Register the approvals app's callbacks. Call once, from `hooks.py`."""
     _approval_backend.set(backend)
 
 
 def register_change_handler(action: str, handler: ChangeHandler) -> None:
-    """Register the handler that applies `action` after approval. Call from an app's `ready()`."""
-    CHANGE_HANDLERS[action] = handler
+    """Register the handler that applies `action` after approval. Call from an app's `hooks.py`."""
+    CHANGE_HANDLERS.register(action, handler)
 
 
 def request_second_approval(change: SensitiveChange, *, by: Actor) -> PendingChange | None:

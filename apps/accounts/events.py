@@ -85,7 +85,9 @@ FACTOR_ADDED = register_event_kind("person.factor_added", "{actor} added {factor
 FACTOR_REMOVED = register_event_kind("person.factor_removed", "{actor} removed {factor}.")
 RECOVERY_CODES_REGENERATED = register_event_kind("person.codes_renewed", "{actor} generated new recovery codes.")
 MFA_RESET = register_event_kind("person.factors_forgotten", "{actor} reset two-factor authentication for {name}.")
-TOKEN_CREATED = register_event_kind("token.created", "{actor} created the token {name} for {owner}. Scopes: {scopes}.")
+TOKEN_CREATED = register_event_kind(
+    "token.created", "{actor} created the token {name} for {owner}. Scopes: {scopes}.", sends_signal=False
+)
 TOKEN_REVOKED = register_event_kind("token.revoked", "{actor} revoked the token {name} owned by {owner}.")
 ACCESS_REVIEWED = register_event_kind(
     "access.reviewed", "{actor} confirmed the access review for {quarter}. Users reviewed: {people}."

@@ -21,11 +21,13 @@ from django.utils import timezone
 
 from apps.accounts.events import ACCOUNT_RECLAIMED, SESSIONS_ENDED
 from apps.accounts.models import Person, Token, User
+from apps.core.hooks import HookList
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.row_security import unrestricted
+from apps.timeline.live.stream import credential_validator
 
-_credential_revokers: list[Callable[[CredentialRevocation], None]] = []
+_credential_revokers: HookList[Callable[[CredentialRevocation], None]] = HookList("credential revoker")
 STARTED_AT_KEY = "begun_at"  # session key: sign-in time as a Unix timestamp
 
 # User-Agent markers, most specific first, because most browsers also name others.
@@ -200,6 +202,7 @@ def record_account_event(event_kind: EventKind, user: User, **details: Any) -> i
 SESSION_CREDENTIAL, TOKEN_CREDENTIAL = "session", "token"  # credential types of a live stream
 
 
+@credential_validator(SESSION_CREDENTIAL)
 def filter_valid_sessions(keys: set[str]) -> set[str]:
     """Return the session keys that are not signed out, revoked or expired."""
     valid_sessions = Session.objects.filter(session_key__in=keys, expire_date__gt=timezone.now())
@@ -211,6 +214,7 @@ def is_signed_in(key: str) -> bool:
     return bool(key) and UserSession.objects.filter(session_key=key).exists() and bool(filter_valid_sessions({key}))
 
 
+@credential_validator(TOKEN_CREDENTIAL)
 def filter_valid_tokens(token_ids: set[str]) -> set[str]:
     """Return the IDs of tokens that are not revoked or expired and whose owner is still active."""
     unexpired = Q(expires_at=None) | Q(expires_at__gt=timezone.now())

@@ -4,6 +4,4 @@ from django.apps import AppConfig
 
 
 class AssistantsConfig(AppConfig):
-    """The MCP server app."""
-
     name = "apps.assistants"

@@ -21,6 +21,7 @@ from django.db.models.functions import Now
 from apps.checks import events, http, readings, served_version
 from apps.checks.models import Probe, ProbeRound
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
 from apps.deployments.models import Environment
 from apps.deployments.production.live_sync import apply_url_reports
@@ -71,6 +72,7 @@ def get_unprobed_environments() -> QuerySet[Environment]:
     return Environment.objects.filter(probes=None).exclude(public_url="")
 
 
+@periodic_task("run external probes", interval_seconds=2, due=[get_due_probes, get_unprobed_environments])
 def run_due_probes() -> int:
     """Send a round of probe requests to every environment that is due, and return the number of rounds stored.
 

@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from apps.communications import events
 from apps.communications.models import Maintenance, Route, StatusPage
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers import events as provider_events
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -52,6 +53,7 @@ def get_pages_with_removed_connection() -> QuerySet[StatusPage]:
     return StatusPage.objects.filter(mail__removed_at__isnull=False)
 
 
+@periodic_task("unset removed status page connections", interval_seconds=60, due=[get_pages_with_removed_connection])
 def unset_removed_connections() -> int:
     """Turn off subscriber emails wherever their connection was removed. Return the number of status pages changed."""
     organisation_ids = get_pages_with_removed_connection().values_list("organisation", flat=True)

@@ -1,16 +1,40 @@
-"""Holds the one implementation that a higher app registers for a lower app to call."""
+"""Holds the callbacks that higher apps register in their `hooks.py` for a lower app to call.
+
+Using a hook imports those modules first. No hook has a default, so a missing registration cannot skip a check.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Generic, TypeVar
 
 from django.core.exceptions import ImproperlyConfigured
 
+from apps.core.discovery import discover
+
 T = TypeVar("T")
 
 
+class HookList(Generic[T]):
+    """A hook with at least one implementation."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.implementations: list[T] = []
+
+    def append(self, implementation: T) -> None:
+        self.implementations.append(implementation)
+
+    def __iter__(self) -> Iterator[T]:
+        """Iterate in the order of INSTALLED_APPS. Raises ImproperlyConfigured if nothing is registered."""
+        discover("hooks")
+        if not self.implementations:
+            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's hooks.py.")
+        return iter(self.implementations)
+
+
 class RequiredHook(Generic[T]):
-    """A hook with exactly one implementation. It has no default, so a missing registration cannot skip a check."""
+    """A hook with exactly one implementation."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -24,6 +48,7 @@ class RequiredHook(Generic[T]):
 
     def get(self) -> T:
         """Return the implementation. Raises ImproperlyConfigured if none is registered."""
+        discover("hooks")
         if self.implementation is None:
-            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's ready().")
+            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's hooks.py.")
         return self.implementation

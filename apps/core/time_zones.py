@@ -10,4 +10,6 @@ def get_zone_names() -> frozenset[str]:
     return frozenset(available_timezones())
 
 
-SELECTABLE_ZONES = sorted(zone for zone in get_zone_names() if "/" in zone and not zone.startswith(("Etc/", "posix")))
+def list_selectable_zones() -> list[str]:
+    """Return the regional zones that a form offers."""
+    return sorted(zone for zone in get_zone_names() if "/" in zone and not zone.startswith(("Etc/", "posix")))

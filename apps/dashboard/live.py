@@ -10,6 +10,7 @@ from django.template.loader import render_to_string
 from apps.dashboard import incident_page, overview
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
 from apps.incidents import streams
+from apps.timeline.live.stream import live_topic
 from apps.timeline.models import Event
 
 ENVIRONMENT_SUBJECT_KINDS = PRODUCTION_SUBJECT_KINDS | {"release", "rollback"}
@@ -21,6 +22,13 @@ def affects_overview(event: Event, key: str) -> bool:
     return event.incident_id is not None or event.subject_kind in OVERVIEW_SUBJECT_KINDS
 
 
+def render_overview_changes(key: str, audience: str, events: Sequence[Event]) -> str:
+    """Render the overview fragments that these events can affect."""
+    affects_environments = any(event.subject_kind in ENVIRONMENT_SUBJECT_KINDS for event in events)
+    return render_overview(key, audience, include_environments=affects_environments)
+
+
+@live_topic("now", concerns=affects_overview, needs_refresh=lambda key: True, render_changes=render_overview_changes)
 def render_overview(key: str, audience: str, *, include_environments: bool = True) -> str:
     """Render the overview fragments for the organisation whose id is `key`."""
     context = {
@@ -30,21 +38,17 @@ def render_overview(key: str, audience: str, *, include_environments: bool = Tru
     return render_to_string("dashboard/_partials.html", context)
 
 
-def render_overview_changes(key: str, audience: str, events: Sequence[Event]) -> str:
-    """Render the overview fragments that these events can affect."""
-    affects_environments = any(event.subject_kind in ENVIRONMENT_SUBJECT_KINDS for event in events)
-    return render_overview(key, audience, include_environments=affects_environments)
-
-
 def affects_incident(event: Event, key: str) -> bool:
     """Return True if the event belongs to the incident whose id is `key`."""
     return str(event.incident_id) == key
 
 
+@live_topic("incident", concerns=affects_incident)
 def render_incident_newest_first(key: str, audience: str) -> str:
     return _render_incident(key, audience, oldest_first=False)
 
 
+@live_topic("incident-oldest-first", concerns=affects_incident)
 def render_incident_oldest_first(key: str, audience: str) -> str:
     return _render_incident(key, audience, oldest_first=True)
 

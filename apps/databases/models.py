@@ -7,7 +7,6 @@ from django.db import models
 from django.db.models import Q
 
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
-from rollback_portal.sdk.capabilities.catalogue import get_object_name
 
 MAX_REASON_LENGTH = 200
 
@@ -115,6 +114,8 @@ class SchemaExemption(OrganisationRow):
     @property
     def statement(self) -> str:
         """The claim that the exemption makes, as a clause such as "there is no database"."""
+        from rollback_portal.sdk.capabilities.catalogue import get_object_name  # every command loads this module
+
         if self.kind == ExemptionKind.NO_DATABASE:
             return "there is no database"
         subject = self.deployment.version if self.deployment else "the code"

@@ -16,6 +16,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, process_queue, run_phases, start_thread
 from apps.databases import baselines, schedule, snapshots
 from apps.databases.baselines import BaselineUpdate, SchemaReading
@@ -87,6 +88,12 @@ class ReadPool:
         return True
 
 
+@periodic_task(
+    "read database schemas",
+    interval_seconds=3,
+    due=[schedule.get_changed_bindings, schedule.get_due_sources],
+    max_skip_seconds=None,
+)
 def read_due() -> int:
     """Read the schemas of the databases that are due, in threads, and return how many reads were attempted."""
     pool = ReadPool()

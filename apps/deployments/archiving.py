@@ -16,6 +16,7 @@ from django.utils import timezone
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.visibility import can_see
 from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.core.hooks import HookList
 from apps.deployments import events, permissions
 from apps.deployments.archive_guard import ArchivedError, lock_for_archiving
 from apps.deployments.models import Environment, Service
@@ -34,11 +35,11 @@ class ArchiveBlocker:
 
 
 BlockerSource = Callable[[Sequence[Environment]], Iterable[ArchiveBlocker]]
-_blocker_sources: list[BlockerSource] = []
+_blocker_sources: HookList[BlockerSource] = HookList("archive blocker")
 
 
 def register_archive_blocker(source: BlockerSource) -> None:
-    """Register a callback that lists the unfinished work in some environments. Call it from `AppConfig.ready()`."""
+    """Register a callback that lists the unfinished work in some environments. Call it from `hooks.py`."""
     _blocker_sources.append(source)
 
 

@@ -11,11 +11,13 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory
 from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.core.pickers.normalisation import normalise_name, sanitise_input
 from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.permissions import get_release_visibility, may_freeze
+from apps.deployments.permissions import get_release_visibility, may_freeze, may_freeze_somewhere, may_see_releases
 from apps.deployments.versions import V_PREFIX_RE, list_spellings
 
 PRODUCTION_FIRST = Case(When(kind="production", then=Value(0)), default=Value(1))
@@ -122,16 +124,19 @@ class SpanningReleasePicker(ReleasePicker):
         return f"{row.environment} · {super().get_note(row)}"
 
 
+@picker_factory("environments", permission_check=lambda person: may_in_any_scope(person, SEE))
 def build_environment_picker(person: Person, qualifier: str) -> EnvironmentPicker:
     """Offer the environments that the person can see, or those where they have the permission `qualifier`."""
     visible = filter_by_visibility(Environment.objects.visible_to(person), get_visibility(person, qualifier or SEE))
     return EnvironmentPicker(visible.select_related("service").order_by("service__name", PRODUCTION_FIRST, "name"))
 
 
+@picker_factory("services", permission_check=lambda person: may_in_any_scope(person, SEE))
 def build_service_picker(person: Person, qualifier: str) -> ServicePicker:
     return ServicePicker(Service.objects.visible_to(person).order_by("name", "slug"))
 
 
+@picker_factory("places", permission_check=lambda person: may_in_any_scope(person, SEE))
 def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer both services and environments, for settings that can apply to either."""
     return CompositePicker(
@@ -142,6 +147,7 @@ def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     )
 
 
+@picker_factory("places-to-freeze", permission_check=may_freeze_somewhere)
 def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
     global_choice = Choice("all", "All organisations in this installation", instance="all")
@@ -152,6 +158,7 @@ def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker
     )
 
 
+@picker_factory("releases", permission_check=may_see_releases)
 def build_release_picker(person: Person, qualifier: str) -> ReleasePicker:
     """Offer the deployments of one or more environments. `qualifier` is a comma-separated list of their IDs."""
     visible = Deployment.objects.visible_to(person).order_by("-deployed_at")

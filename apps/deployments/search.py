@@ -12,7 +12,7 @@ from django.urls import reverse
 
 from apps.accounts.actors import Principal
 from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 from apps.accounts.visibility import filter_by_visibility
 from apps.deployments.models import Deployment, Service
 from apps.deployments.permissions import get_release_visibility, may_see_releases
@@ -36,6 +36,7 @@ class EqualsAny(Func):
     output_field = BooleanField()
 
 
+@search_source(ResultKind.SERVICE)
 def search_services(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find services by name, slug or former slug. Archived ones are marked."""
     return [
@@ -54,6 +55,7 @@ def _describe_service(service: Service) -> str:
     return " · ".join(filter(None, (slug, "Archived" if service.archived_at else "")))
 
 
+@search_source(ResultKind.RELEASE)
 def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find releases by version, commit, summary, author or reference: exact versions first, then the newest."""
     if not may_see_releases(viewer):

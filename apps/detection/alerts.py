@@ -18,6 +18,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.archive_guard import lock_if_active
 from apps.deployments.models import Environment
@@ -77,6 +78,7 @@ def get_suppressed_alerts() -> QuerySet[Alert]:
     return Alert.objects.firing().filter(outcome=AlertOutcome.MAINTENANCE, connection__removed_at=None)
 
 
+@periodic_task("release suppressed alerts", interval_seconds=10, due=[get_suppressed_alerts])
 def release_suppressed() -> int:
     """Reprocess the firing alerts whose suppressing maintenance has ended or was cancelled. Return how many."""
     suppressed = get_suppressed_alerts().order_by()

@@ -18,6 +18,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection import trigger_response
 from apps.detection.measurement import read_metric
@@ -44,6 +45,7 @@ def get_due_watches() -> QuerySet[Watch]:
     return Watch.objects.filter(ended_at=None, environment__archived_at=None, next_check_at__lte=Now())
 
 
+@periodic_task("evaluate triggers", interval_seconds=10, due=[get_due_watches])
 def poll_due_watches() -> int:
     """Poll the watches that are due, proposing rollbacks for met triggers. Return the number polled."""
     watch_ids = get_due_watches().order_by("next_check_at").values_list("pk", flat=True)

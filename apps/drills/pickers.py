@@ -6,6 +6,8 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
 from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
@@ -22,6 +24,7 @@ def get_non_production_environments(person: Person) -> QuerySet[Environment]:
     return build_environment_picker(person, DECLARE).rows.filter(non_production_filter())
 
 
+@picker_factory("practice-places", permission_check=lambda person: may_in_any_scope(person, DECLARE))
 def get_drill_environments(person: Person, qualifier: str) -> EnvironmentPicker:
     """Return the environments that have every connection used by the playbook with the slug `qualifier`."""
     matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=qualifier)

@@ -13,6 +13,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.outbox.scoped_channels import find_connection
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
 from apps.drills.states import DrillState
@@ -23,6 +24,7 @@ REMINDER_LEAD_TIME = timedelta(days=7)
 MAX_OVERDUE_AGE = timedelta(days=30)  # drills overdue for longer are only flagged on the page
 
 
+@periodic_task("send drill reminders", interval_seconds=900)
 def send_reminders() -> int:
     """Queue drill reminders for every organisation, and return the number of new messages. Idempotent."""
     return sum(process_each(Organisation.objects.all(), _remind_organisation))

@@ -17,6 +17,7 @@ from django.utils import timezone
 
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
+from apps.core.hooks import HookList
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.scope import for_viewer
@@ -45,11 +46,11 @@ class FollowUp:
         return self.due_at is not None and (self.completed_at or timezone.now()) > self.due_at
 
 
-_follow_up_sources: list[Callable[[Incident], Iterable[FollowUp]]] = []
+_follow_up_sources: HookList[Callable[[Incident], Iterable[FollowUp]]] = HookList("follow-up source")
 
 
 def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) -> None:
-    """Register a function that lists an incident's follow-ups. Call it once, from `AppConfig.ready()`."""
+    """Register a function that lists an incident's follow-ups. Call it once, from `hooks.py`."""
     _follow_up_sources.append(source)
 
 

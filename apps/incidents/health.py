@@ -13,6 +13,7 @@ from uuid import UUID
 
 from django.utils import timezone
 
+from apps.core.hooks import HookList
 from apps.deployments.models import Environment
 
 ERROR_RATE = "error_rate"
@@ -104,11 +105,11 @@ class Health:
 
 MeasurementSource = Callable[[Collection[Environment], datetime], Iterable[tuple[UUID, Measurement]]]
 
-_sources: list[MeasurementSource] = []
+_sources: HookList[MeasurementSource] = HookList("measurement source")
 
 
 def register_measurement_source(source: MeasurementSource) -> None:
-    """Register a source from `AppConfig.ready()`. A source must only read stored data and call no provider."""
+    """Register a source from `hooks.py`. A source must only read stored data and call no provider."""
     _sources.append(source)
 
 

@@ -9,6 +9,7 @@ from django.db.models import QuerySet
 
 from apps.accounts import events as account_events
 from apps.accounts.visibility import can_see
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents import events
 from apps.incidents.models import Incident
@@ -38,6 +39,7 @@ def get_commanded_incidents() -> QuerySet[Incident]:
     return Incident.objects.active().exclude(commander=None)
 
 
+@periodic_task("unassign ineligible commanders", interval_seconds=60, due=[get_commanded_incidents])
 def unassign_all(organisation_id: UUID | None = None) -> int:
     """Unassign all ineligible commanders, optionally in one organisation only, and return the count."""
     incidents = get_commanded_incidents().select_related("commander")

@@ -25,6 +25,7 @@ from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.hooks import HookList
 from apps.deployments.models import Deployment
 from apps.deployments.verification import VerificationState
 from apps.incidents import corrections, events, impact_history, incident_fields, lifecycle, release_evidence, scope
@@ -37,8 +38,8 @@ from apps.timeline.audit_log import record_event
 MAX_DUPLICATES = 100  # per survivor
 MAX_SUGGESTIONS = 3
 
-_blockers: list[Callable[[Incident, Incident], str]] = []
-_handlers: list[Callable[[Incident, Incident], None]] = []
+_blockers: HookList[Callable[[Incident, Incident], str]] = HookList("merge blocker")
+_handlers: HookList[Callable[[Incident, Incident], None]] = HookList("merge handler")
 
 
 def register_merge_blocker(blocker: Callable[[Incident, Incident], str]) -> None:

@@ -8,9 +8,11 @@ from django.db.models import F
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
+from apps.accounts.pickers.registry import picker_factory
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.pickers.picker import Choice, QuerySetPicker
 from apps.incidents.models import Incident
+from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
 
 REFERENCE_RE = re.compile(r"\s*(?:INC[- ]?|#)?([0-9]{1,9})(?:\s*\Z|\s+·)", re.IGNORECASE)
@@ -48,6 +50,7 @@ class IncidentPicker(QuerySetPicker):
         return self._load_choices(self.rows.filter(number=number)) if number else []
 
 
+@picker_factory("merge-targets", permission_check=may_declare)
 def get_merge_targets(person: Person, duplicate_number: str) -> IncidentPicker:
     """Return the incidents into which the person may merge the duplicate, open ones first, then the most recent."""
     excluded_number = parse_reference(duplicate_number) or 0  # no incident has the number 0

@@ -34,7 +34,7 @@ from apps.timeline.schemas import EventResponse, TimelineEventResponse
 
 INTERNAL, EXTERNAL = "inside", "outside"
 PUBLIC = Visibility.PUBLIC
-ANONYMOUS_ITEM_TOPICS = ("told-items", "public-items")
+SHARED_ITEM_TOPIC, PUBLIC_ITEM_TOPIC = "told-items", "public-items"  # for readers who are not signed in
 ITEM_TOPICS = {INTERNAL: "incident-items", EXTERNAL: "incident-items-for-outsiders"}
 
 
@@ -124,8 +124,7 @@ def anonymous_item_stream(
     if is_public:
         events = events.filter(visibility=PUBLIC)
     events = prefetch_corrections(entries.filter_external(events), incident_id)
-    stakeholder_topic_name, public_topic_name = ANONYMOUS_ITEM_TOPICS
-    topic_name = public_topic_name if is_public else stakeholder_topic_name
+    topic_name = PUBLIC_ITEM_TOPIC if is_public else SHARED_ITEM_TOPIC
     topic = stream.Topic(organisation_id, topic_name, str(incident_id), audience)
     return stream.build_event_stream(
         topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[: stream.EVENT_PAGE_SIZE])
@@ -246,11 +245,15 @@ def build_item(event: Event) -> TimelineEventResponse:
     return item
 
 
+@stream.event_feed(ITEM_TOPICS[INTERNAL], concerns=is_incident_event)
+@stream.event_feed(ITEM_TOPICS[EXTERNAL], concerns=is_stakeholder_event)
 def serialize_event(event: Event) -> str:
     """Serialize an event as JSON for members of the organisation."""
     return stream.as_json(build_item(event).model_dump(mode="json"))
 
 
+@stream.event_feed(SHARED_ITEM_TOPIC, concerns=is_stakeholder_event)
+@stream.event_feed(PUBLIC_ITEM_TOPIC, concerns=is_public_event)
 def serialize_public_event(event: Event) -> str:
     """Serialize an event as JSON for readers without an account."""
     item = EventResponse.for_anonymous_reader(apply_corrections(event))

@@ -1,4 +1,4 @@
-"""App configuration. Registers the audit event kinds for targets."""
+"""App configuration."""
 
 from django.apps import AppConfig
 
@@ -6,8 +6,3 @@ from django.apps import AppConfig
 class MetricsConfig(AppConfig):
     name = "apps.metrics"
     label = "figures"  # stored in table names, content types and the migration history
-    default_auto_field = "django.db.models.BigAutoField"
-
-    def ready(self) -> None:
-        """Register this app's audit event kinds."""
-        from apps.metrics import events  # noqa: F401

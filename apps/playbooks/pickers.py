@@ -5,6 +5,9 @@ from __future__ import annotations
 from django.db.models import F, QuerySet
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory
 from apps.core.pickers.picker import QuerySetPicker
 from apps.playbooks.library import get_available, get_playbooks
 from apps.playbooks.models import Playbook
@@ -19,12 +22,14 @@ class PlaybookPicker(QuerySetPicker):
         return self.rows.order_by(F("last_used_at").desc(nulls_last=True), "name")
 
 
+@picker_factory("playbooks", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def available_playbooks(person: Person, qualifier: str) -> PlaybookPicker:
     """Return the playbooks that new plans may use, limited to the kind `qualifier` if it is given."""
     available = get_available(person.organisation_id)
     return PlaybookPicker(available.filter(kind=qualifier) if qualifier else available)
 
 
+@picker_factory("playbooks-of-all-times", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def all_published_playbooks(person: Person, qualifier: str) -> PlaybookPicker:
     """Return all published playbooks, including retired ones, for historical reports."""
     return PlaybookPicker(get_playbooks(person.organisation_id).filter(published__isnull=False))

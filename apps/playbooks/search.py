@@ -6,11 +6,12 @@ from django.urls import reverse
 
 from apps.accounts.actors import Principal
 from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
 
 
+@search_source(ResultKind.PLAYBOOK)
 def search_playbooks(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     if not may_read(viewer):
         return []

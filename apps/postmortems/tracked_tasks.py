@@ -17,6 +17,7 @@ from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
 from apps.communications.models import Notification
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each
 from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
 from apps.providers import registry
@@ -58,6 +59,7 @@ def handle_webhook(sender: object, *, connection: Connection, payload: Mapping[s
                 _close_task(task.item, task.notification, issue_status)
 
 
+@periodic_task("sync tracker issues", interval_seconds=60)
 def poll_due_issues() -> int:
     """Poll the issues of open tasks that were not polled recently. Return the number of tasks closed."""
     claimed_tasks = list(islice(filter(_claim_poll, _iter_open_tasks()), MAX_POLLS_PER_ROUND))

@@ -14,6 +14,7 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from apps.accounts import events as account_events
 from apps.approvals import events as approval_events
 from apps.communications import events as communication_events
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
@@ -140,6 +141,9 @@ def get_unread_heads() -> QuerySet[ChainHead]:
     return ChainHead.objects.filter(~Exists(current_cursor), seq__gt=0)
 
 
+@periodic_task(
+    "request readiness checks after events", interval_seconds=5, due=[get_unread_heads], max_skip_seconds=None
+)
 def read_new_events() -> int:
     """Request the rechecks that new events call for, and return how many organisations had new events."""
     return sum(process_each(get_unread_heads().values_list("organisation", flat=True), _advance_cursor))

@@ -18,6 +18,7 @@ from django.db.models.fields.json import KeyTextTransform
 from django.db.models.functions import Coalesce, JSONObject, Now
 from django.db.models.lookups import GreaterThan
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import RUNNER_OFFLINE_AFTER
@@ -44,6 +45,7 @@ def get_due_rows() -> QuerySet[EnvironmentReadiness]:
     return _get_monitored_rows().filter(is_overdue | is_in_future)
 
 
+@periodic_task("request readiness checks after polls", interval_seconds=15, due=[get_due_rows], max_skip_seconds=None)
 def compare_inputs() -> int:
     """Request a readiness recheck of each environment whose polled state has changed, and return how many.
 

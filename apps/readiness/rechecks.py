@@ -11,6 +11,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Coalesce, Least, Now
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch
 from apps.deployments.models import Environment
 from apps.readiness.models import EnvironmentReadiness
@@ -45,6 +46,9 @@ def get_new_environments() -> QuerySet[Environment]:
     return Environment.objects.active().filter(readiness=None)
 
 
+@periodic_task(
+    "schedule first readiness checks", interval_seconds=15, due=[get_new_environments], max_skip_seconds=None
+)
 def schedule_new_environments() -> int:
     """Schedule the first check of environments without a readiness row, as after an upgrade. Return how many."""
     environment_ids = list(get_new_environments().values_list("pk", flat=True))

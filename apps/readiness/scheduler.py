@@ -21,6 +21,7 @@ from django.db.models import Case, CharField, Exists, OuterRef, Q, QuerySet, Sub
 from django.db.models.functions import Coalesce, Now
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, start_thread
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.production.poll_schedule import get_min_interval
@@ -95,6 +96,7 @@ def get_due_rows() -> QuerySet[EnvironmentReadiness]:
     )
 
 
+@periodic_task("check readiness", interval_seconds=5, due=[get_due_rows], max_skip_seconds=None)
 def run_due_checks() -> int:
     """Run checks until none is running or may start, and return how many were started."""
     dispatcher = Dispatcher()

@@ -1,76 +1,62 @@
-"""Callbacks that tell lower-level apps about the runs that block an operation.
+"""Registers this app's callbacks with the hooks and signals of other modules."""
 
-They are registered in `apps.py`.
-"""
+from apps.accounts.people.erasure import register_erasure_blocker
+from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.deployments.archiving import register_archive_blocker
+from apps.deployments.freezes import lifting
+from apps.deployments.production import release_changes
+from apps.incidents import merging, next_step
+from apps.providers.connections.webhooks import hook_received
+from apps.rollbacks import (
+    blocked_runs,
+    blockers,
+    commands,
+    incident_merging,
+    lifecycle,
+    paused_runs,
+    step_requests,
+    wake,
+)
+from apps.rollbacks.engine import release_cause, step_approvals
+from apps.rollbacks.interventions import results
+from apps.rollbacks.planning import approval_rules
 
-from __future__ import annotations
-
-from collections.abc import Sequence
-
-from django.db import connection
-from django.urls import reverse
-
-from apps.accounts.models import Person
-from apps.deployments.archiving import ArchiveBlocker
-from apps.deployments.models import Environment
-from apps.incidents.models import Incident
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.progress.pending_cleanup import list_active_toggles
-from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
-
-PLAN_MENTIONS_PERSON_SQL = """
-SELECT apply_redactions(plan.canonical, words.everywhere || words.alone) <> plan.canonical
-  FROM rollbacks_plan plan, accounts_person person, redaction_rules(person, '-', '-') words
- WHERE plan.id = %s AND person.id = %s
-"""
-
-
-def describe_pending_cleanup(incident: Incident) -> str:
-    """Return why the incident cannot be resolved while a rollback has a temporary setting switched on, or ""."""
-    for run in Rollback.objects.active().filter(incident=incident).select_related("plan"):
-        steps = list(run.steps.prefetch_related("attempts"))
-        if active_toggles := list_active_toggles(run, load_plan(run), steps):
-            return (
-                f"“{active_toggles[0].name}” is still enabled. Nothing was changed. {run.reference} disables "
-                f"it in step {active_toggles[0].off_position}. Wait for the run to finish or cancel it, then "
-                "resolve the incident."
-            )
-    return ""
-
-
-def get_erasure_blocker(person: Person) -> str:
-    """Explain which unfinished rollback prevents erasing this person and how to proceed, or return ""."""
-    runs = Rollback.objects.filter(
-        organisation_id=person.organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
+register_decision_handlers(
+    lifecycle.START_APPROVAL_KIND,
+    granted=commands.on_start_granted,
+    rejected=commands.on_start_rejected,
+    expired=lifecycle.expire,
+    consumes_votes=False,  # a database trigger counts the votes and marks them as used
+    allows_break_glass=True,
+)
+for kind in approval_rules.STEP_APPROVAL_KINDS:
+    register_decision_handlers(
+        kind,
+        granted=step_approvals.grant,
+        rejected=step_approvals.reject,
+        expired=step_approvals.expire,
+        facts=step_approvals.get_approval_facts,
     )
-    for run in runs.select_related("approval_request").order_by("-proposed_at"):
-        if run.requester_id == person.pk:
-            involvement = "proposed it"
-        elif run.approval_request.votes.filter(person=person, withdrawn_at=None).exists():
-            involvement = "reviewed it"
-        elif _plan_mentions(run, person):
-            involvement = "is named in its plan"
-        else:
-            continue
-        return (
-            f"{run.reference} is still active, and {person.name} {involvement}. Nothing was changed. Wait for "
-            "the run to finish or cancel it first. To revoke access immediately, deactivate the user."
-        )
-    return ""
+register_decision_handlers(
+    step_requests.RESUME_KIND, granted=lifecycle.resume_after_approval, facts=paused_runs.get_approval_facts
+)
+# An operator can ask to skip a stuck step, mark it as done ("adopt") or retry it.
+register_decision_handlers(step_requests.SKIP_KIND, granted=results.skip, facts=results.get_approval_facts)
+register_decision_handlers(step_requests.ADOPT_KIND, granted=results.adopt, facts=results.get_approval_facts)
+register_decision_handlers(step_requests.RETRY_KIND, granted=results.resend, facts=results.get_approval_facts)
+# This handler marks the votes as used itself, after it has locked the organisation.
+register_decision_handlers(
+    lifting.LIFT_KIND, granted=lifting.on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False
+)
 
 
-def _plan_mentions(run: Rollback, person: Person) -> bool:
-    """Return True if erasing the person would change the run's plan."""
-    with connection.cursor() as cursor:
-        cursor.execute(PLAN_MENTIONS_PERSON_SQL, [run.plan_id, person.pk])
-        return bool(cursor.fetchone()[0])
+# Webhooks: called once per signed delivery, in the delivery's transaction.
+hook_received.connect(wake.on_webhook_received)
 
 
-def list_unfinished_runs(environments: Sequence[Environment]) -> list[ArchiveBlocker]:
-    """Return a blocker for each run in the environments that awaits approval or has not ended."""
-    runs = Rollback.objects.filter(environment__in=environments).exclude(state__in=sorted(FINAL_STATES))
-    return [
-        ArchiveBlocker(run.reference, "has not ended", reverse("rollbacks:detail", args=[run.pk]))
-        for run in runs.order_by("number")
-    ]
+# A blocker explains why rollbacks prevent an operation, such as merging incidents or erasing a user.
+merging.register_merge_blocker(incident_merging.get_merge_blocker)
+next_step.register_resolution_blocker(blockers.describe_pending_cleanup)
+register_archive_blocker(blockers.list_unfinished_runs)
+register_erasure_blocker(blockers.get_erasure_blocker)
+release_changes.register_cause_resolver(release_cause.find_release_cause)

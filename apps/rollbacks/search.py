@@ -15,7 +15,7 @@ from apps.accounts.search.candidates import (
     match_recent,
 )
 from apps.accounts.search.query import Reference, SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 from apps.accounts.visibility import Visibility, filter_by_visibility, get_internal_visibility, get_visibility
 from apps.incidents.labels import get_label, restrict_title_match
 from apps.incidents.models import Incident
@@ -37,6 +37,7 @@ class RollbackCandidates(Func):
     output_field = UUIDField()
 
 
+@search_source(ResultKind.ROLLBACK)
 def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find rollbacks by reference, title, incident or version, newest first.
 

@@ -14,6 +14,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.states import ApprovalState
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
@@ -53,6 +54,7 @@ def get_all_open_requests() -> QuerySet[ApprovalRequest]:
     return ApprovalRequest.objects.filter(kind__in=STEP_REQUEST_KINDS, state=ApprovalState.OPEN)
 
 
+@periodic_task("withdraw obsolete step approvals", interval_seconds=3, due=[get_all_open_requests])
 def withdraw_obsolete() -> int:
     """Withdraw open requests whose step is final or whose run has ended. Idempotent; returns the step count."""
     step_ids = set(get_all_open_requests().values_list("subject_id", flat=True))

@@ -1,6 +1,7 @@
-"""Celery tasks that wake the engine early. Without them, polling finds the same work about a second later.
+"""This app's Celery tasks, and the modules that declare its periodic tasks.
 
-This version sends only `advance_rollback`. The Celery beat of an older version may still send the others.
+The Celery tasks wake the engine early; without them, polling finds the same work about a second later. This version
+sends only `advance_rollback`. The Celery beat of an older version may still send the others.
 """
 
 import logging
@@ -9,7 +10,13 @@ from uuid import UUID
 from celery import shared_task
 
 from apps.approvals.requests import expiry
-from apps.rollbacks.engine import loop, worker
+from apps.rollbacks import step_requests
+from apps.rollbacks.commits import fetching
+from apps.rollbacks.engine import anchoring, drift_watch, loop, step_approvals, worker
+from apps.rollbacks.groups import coordinator
+from apps.rollbacks.lease import spool
+from apps.rollbacks.planning import approval_rules
+from apps.rollbacks.verification import follow_up_checks, row_count_baselines
 
 logger = logging.getLogger(__name__)
 

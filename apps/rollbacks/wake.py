@@ -10,10 +10,10 @@ from contextvars import ContextVar
 from queue import Empty, Queue
 from uuid import UUID
 
-from celery import current_app
 from django.db import transaction
 from kombu.exceptions import OperationalError
 
+from apps.core.celery import app as celery_app
 from apps.core.clock import database_now
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
@@ -94,7 +94,7 @@ def prioritise_hints() -> Iterator[None]:
 def send_hint(rollback_id: UUID) -> bool:
     """Ask a worker to advance the rollback now. Return False if the broker is unavailable, which is not an error."""
     try:
-        current_app.send_task("apps.rollbacks.tasks.advance_rollback", args=[str(rollback_id)], retry=False)
+        celery_app.send_task("apps.rollbacks.tasks.advance_rollback", args=[str(rollback_id)], retry=False)
     except (OperationalError, OSError) as error:
         logger.info("Broker unavailable (%s); workers will pick up the rollback by polling.", type(error).__name__)
         return False

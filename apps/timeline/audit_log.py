@@ -14,6 +14,7 @@ from django.db import models
 from django.dispatch import Signal
 from django.utils import timezone
 
+from apps.core.discovery import discover
 from apps.timeline.audit import batch
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -106,7 +107,8 @@ def record_event(
         occurred_at=occurred_at or timezone.now(),
     )
     batch.insert(event, last=True)  # if the caller batches its writes, the event is written after the other rows
-    _send_signal_on_commit(event)
+    if event_kind.sends_signal:
+        _send_signal_on_commit(event)
     return event
 
 
@@ -129,11 +131,11 @@ def _get_organisation_id(subject: models.Model) -> UUID:
 
 
 def _send_signal_on_commit(event: Event) -> None:
-    batch.after_commit(
-        lambda: event_recorded.send_robust(
-            Event, event_id=event.pk, kind=event.kind, organisation_id=event.organisation_id
-        )
-    )
+    def send() -> None:
+        discover("hooks")  # connects the receivers
+        event_recorded.send_robust(Event, event_id=event.pk, kind=event.kind, organisation_id=event.organisation_id)
+
+    batch.after_commit(send)
 
 
 def _get_pk(instance_or_pk: models.Model | UUID | None) -> UUID | None:

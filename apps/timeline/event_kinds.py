@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Self
 
+from apps.core.discovery import Registry
+
 _PLACEHOLDER_RE = re.compile(r"\{(\w+)\}")
 
 
@@ -15,13 +17,15 @@ class EventKind:
     """`name` is "<noun>.<past participle>"; `template` has {placeholders} filled from the event's details.
 
     A `verbose` kind is a low-level automated step. It appears in the audit log, the API and the full timeline, but not
-    in summaries.
+    in summaries. `sends_signal=False` is for a kind that no app reacts to, and spares a command that records it from
+    importing the receivers of `event_recorded`.
     """
 
     name: str
     template: str
     visibility: str = "internal"
     verbose: bool = False
+    sends_signal: bool = True
 
     def render(self, values: Mapping[str, object]) -> str:
         """Fill in the template. A placeholder without a value is left unchanged."""
@@ -50,15 +54,16 @@ class ReasonDetails(EventDetails):
     reason: str
 
 
-EVENT_KINDS: dict[str, EventKind] = {}
+EVENT_KINDS: Registry[str, EventKind] = Registry("events")
 
 
-def register_event_kind(name: str, template: str, visibility: str = "internal", *, verbose: bool = False) -> EventKind:
+def register_event_kind(
+    name: str, template: str, visibility: str = "internal", *, verbose: bool = False, sends_signal: bool = True
+) -> EventKind:
     """Register an event kind. Raises ValueError if the name is already taken."""
-    if name in EVENT_KINDS:
-        raise ValueError(f"Event kind {name} is already registered.")
-    EVENT_KINDS[name] = EventKind(name, template, visibility, verbose)
-    return EVENT_KINDS[name]
+    kind = EventKind(name, template, visibility, verbose, sends_signal)
+    EVENT_KINDS.register(name, kind)
+    return kind
 
 
 def list_verbose_kinds() -> list[str]:

@@ -17,6 +17,7 @@ from uuid import UUID
 from django.db import transaction
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, start_thread
 from apps.timeline.isolation.row_security import release_connection
 from apps.webhooks import lifecycle, outbox, sending
@@ -38,6 +39,12 @@ class Claim:
     delivery: WebhookDelivery
 
 
+@periodic_task(
+    "deliver webhooks",
+    interval_seconds=2,
+    due=[outbox.get_lagging_endpoints, outbox.get_due_endpoints],
+    max_skip_seconds=None,
+)
 def deliver_webhooks() -> int:
     """Queue and send deliveries until none is due or in flight. Return the number of attempts."""
     in_flight: dict[Future[sending.AttemptResult], Claim] = {}

@@ -11,7 +11,7 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import GroupMapping, IdempotentResponse, Organisation, Person, Role, RoleAssignment, Token
-from apps.accounts.rest_api.tokens import generate_secret
+from apps.accounts.token_format import generate_secret
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, TokenFactory

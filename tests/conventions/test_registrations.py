@@ -1,4 +1,4 @@
-"""Registration hooks are named `register_*`, called only from `apps.py`, and listed in docs/architecture/index.md."""
+"""Registration hooks are named `register_*`, called only from `hooks.py`, and listed in docs/architecture/index.md."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from tests.conventions.sources import (
     read_document,
 )
 
-APP_CONFIG_RE = re.compile(r"(apps/\w+|rollback_portal)/apps\.py")
+HOOKS_MODULE_RE = re.compile(r"apps/(?!core/)\w+/hooks\.py")
 HOOK_PREFIX = "register_"
-MAX_HOOKS = 25
+MAX_HOOKS = 20
 # Functions with the prefix that do not register a callback for another app.
 NOT_HOOKS = {
     "register_deployment": "stores a deployment",
@@ -28,7 +28,11 @@ NOT_HOOKS = {
     "register_releases": "stores the demo's deployments",
 }
 SIGNAL_CONNECT_CALLS = {"event_recorded.connect", "hook_received.connect"}
-OTHER_STARTUP_CALLS = {"gc.enable", "gc.freeze", "gc.set_threshold", "retention.get_retention_days"}
+# The module that must import the users of each decorator, because only that is discovered.
+DISCOVERED_MODULES = {
+    "periodic_task": "tasks",
+    **dict.fromkeys(("credential_validator", "event_feed", "live_topic", "picker_factory", "search_source"), "pages"),
+}
 
 
 def find_prefixed_functions() -> list[tuple[str, str]]:
@@ -49,7 +53,7 @@ def test_exempt_functions_exist() -> None:
     assert set(NOT_HOOKS) <= {name for name, _ in find_prefixed_functions()}
 
 
-def test_hooks_are_called_only_from_app_configs() -> None:
+def test_hooks_are_called_only_from_hooks_modules() -> None:
     expected_calls = {name for name, _ in find_hooks()} | SIGNAL_CONNECT_CALLS
     calls = [
         (path, node.lineno, name)
@@ -60,17 +64,17 @@ def test_hooks_are_called_only_from_app_configs() -> None:
         for name in {get_callee(node), get_callee(node).rpartition(".")[2]} & expected_calls
     ]
     assert {name for _, _, name in calls} == expected_calls, "Remove the hook that no app calls."
-    misplaced = [f"{path}:{line} {name}" for path, line, name in calls if not APP_CONFIG_RE.fullmatch(path)]
-    assert misplaced == [], "Move the call to ready() in the app's apps.py."
+    misplaced = [f"{path}:{line} {name}" for path, line, name in calls if not HOOKS_MODULE_RE.fullmatch(path)]
+    assert misplaced == [], "Move the call to the app's hooks.py."
 
 
-def test_app_configs_register_only_through_hooks() -> None:
+def test_hooks_modules_register_only_through_hooks() -> None:
     """Catches a hook without the prefix, and a direct write to another app's registry."""
-    app_configs = {path: tree for path, tree in parse_modules().items() if APP_CONFIG_RE.fullmatch(path)}
-    assert len(app_configs) > 10
+    hooks_modules = {path: tree for path, tree in parse_modules().items() if HOOKS_MODULE_RE.fullmatch(path)}
+    assert len(hooks_modules) > 10
     violations = [
         f"{path}:{node.lineno} {ast.unparse(node)}"
-        for path, tree in app_configs.items()
+        for path, tree in hooks_modules.items()
         for node in list_nodes(tree)
         if (isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and not _is_allowed_call(node.value))
         or (isinstance(node, ast.Subscript | ast.Attribute) and isinstance(node.ctx, ast.Store))
@@ -80,8 +84,31 @@ def test_app_configs_register_only_through_hooks() -> None:
 
 def _is_allowed_call(call: ast.Call) -> bool:
     callee = get_callee(call)
-    is_hook = callee.rpartition(".")[2].lstrip("_").startswith(HOOK_PREFIX)
-    return is_hook or callee in SIGNAL_CONNECT_CALLS | OTHER_STARTUP_CALLS
+    is_hook = callee.rpartition(".")[2].startswith(HOOK_PREFIX)
+    return is_hook or callee in SIGNAL_CONNECT_CALLS
+
+
+def test_decorated_functions_are_discovered() -> None:
+    modules = parse_modules()
+    declarations = {
+        (path, name)
+        for path, tree in modules.items()
+        for node in tree.body
+        for decorator in getattr(node, "decorator_list", ())
+        if isinstance(decorator, ast.Call) and (name := get_callee(decorator).rpartition(".")[2]) in DISCOVERED_MODULES
+    }
+    assert {name for _, name in declarations} == set(DISCOVERED_MODULES)
+    for path, name in sorted(declarations):
+        app = re.match(r"apps/\w+|rollback_portal", path)[0]
+        discovered_path = f"{app}/{DISCOVERED_MODULES[name]}.py"
+        assert discovered_path in modules, f"Create {discovered_path} and import {path} there."
+        imported_paths = {
+            f"{node.module}.{alias.name}".replace(".", "/") + ".py"
+            for node in modules[discovered_path].body
+            if isinstance(node, ast.ImportFrom)
+            for alias in node.names
+        }
+        assert path in imported_paths, f"Import {path} in {discovered_path}."
 
 
 def test_index_lists_every_hook_with_its_module() -> None:

@@ -6,13 +6,14 @@ import textwrap
 
 import pytest
 
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 
 ISOLATING_FUNCTIONS = {"process_each", "process_queue", "process_batch", "run_phases"}
 LOOPS_AND_HANDLERS = (ast.For, ast.Try, ast.GeneratorExp, ast.ListComp, ast.SetComp, ast.DictComp)
 TASKS_WITHOUT_ITEMS = {"delete old chat submissions", "delete unconfirmed subscribers", "detect clock jumps"}
 # Functions that leave the isolation to the one that they call.
 DELEGATES = {
+    "anchor_audit_logs": "writer.write_due_anchors",
     "announce_runs": "_announce_unhandled",
     "deliver_anchors": "webhooks.deliver_pending",
     "probe_due_environments": "_probe_environments",
@@ -47,7 +48,7 @@ def walk_own_body(node):
 
 
 def list_violations(function):
-    function = inspect.unwrap(getattr(function, "func", function))
+    function = inspect.unwrap(function)
     name = function.__name__
     if name in DELEGATES:
         return list_violations(resolve(function, DELEGATES[name]))
@@ -67,8 +68,8 @@ def list_violations(function):
 
 
 def test_every_periodic_task_isolates_its_items():
-    assert {task.name for task in PERIODIC_TASKS} > TASKS_WITHOUT_ITEMS
-    tasks = [task for task in PERIODIC_TASKS if task.name not in TASKS_WITHOUT_ITEMS]
+    assert {task.name for task in list_periodic_tasks()} > TASKS_WITHOUT_ITEMS
+    tasks = [task for task in list_periodic_tasks() if task.name not in TASKS_WITHOUT_ITEMS]
 
     assert [violation for task in tasks for violation in list_violations(task.function)] == []
 

@@ -12,7 +12,7 @@ from django.http import HttpResponse
 from apps.accounts import dual_control
 from apps.accounts.models import Person
 from apps.approvals.rules import procedures
-from apps.core.hooks import RequiredHook
+from apps.core.hooks import HookList, RequiredHook
 from apps.deployments.production import release_changes
 from apps.deployments.targets import listeners
 from apps.incidents import next_step
@@ -54,10 +54,15 @@ def test_caller_raises_without_implementation(hook, use_hook, monkeypatch) -> No
 def test_implementation_cannot_be_replaced() -> None:
     hook = RequiredHook("formatter")
     hook.set(str)
-    hook.set(str)  # Django may call ready() again
+    hook.set(str)  # a module whose import failed is imported again
     with pytest.raises(ImproperlyConfigured):
         hook.set(repr)
     assert hook.get() is str
+
+
+def test_list_of_guards_raises_if_none_is_registered() -> None:
+    with pytest.raises(ImproperlyConfigured, match="merge blocker"):
+        list(HookList("merge blocker"))
 
 
 def test_stream_rejects_credential_without_validator() -> None:

@@ -29,7 +29,7 @@ from tests.instance.watching import SupervisorProcess, eventually, has_exited, w
 @pytest.fixture
 def poller(monkeypatch: pytest.MonkeyPatch) -> Iterator[worker.Poller]:
     """A poller without periodic tasks that has not been started."""
-    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
+    monkeypatch.setattr(worker, "list_periodic_tasks", list)
     poller = worker.Poller()
     yield poller
     poller.executor.shutdown(cancel_futures=True)

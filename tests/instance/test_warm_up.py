@@ -69,8 +69,13 @@ def test_commands_import_nothing_inside_a_transaction(
     assert {command: modules for command, modules in imports.items() if modules} == {}
 
 
-@pytest.mark.parametrize("start", [START_WORKER, START_WEB], ids=["worker", "web"])
-def test_servers_load_lazy_modules_before_they_take_work(start: str) -> None:
+@pytest.mark.parametrize(
+    ("start", "needed", "unneeded"),
+    [(START_WORKER, "tasks", "pages"), (START_WEB, "pages", "tasks")],
+    ids=["worker", "web"],
+)
+def test_servers_load_lazy_modules_before_they_take_work(start: str, needed: str, unneeded: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
     lazy_modules = {"rollback_portal.urls", "apps.providers.adapters.twilio.provider", "holidays.countries"}
-    assert lazy_modules - set(modules) == set()
+    assert {*lazy_modules, "apps.rollbacks.hooks", f"apps.rollbacks.{needed}"} - set(modules) == set()
+    assert f"apps.rollbacks.{unneeded}" not in modules

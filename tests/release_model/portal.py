@@ -10,7 +10,7 @@ from django.test import Client
 
 from apps.approvals.requests.votes import list_statements
 from apps.core.exceptions import InvalidInputError
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.targets.candidates import resolve_target
 from apps.playbooks import lifecycle as playbooks
@@ -57,7 +57,7 @@ class Portal:
         self.approver = PersonFactory(organisation=self.organisation, roles=["technical-lead"])
         self.connection = host.connect(self.organisation)
         self.last_event_number = 0
-        tasks = [task for task in PERIODIC_TASKS if task.function.__module__.startswith(TASK_PACKAGES)]
+        tasks = [task for task in list_periodic_tasks() if task.function.__module__.startswith(TASK_PACKAGES)]
         self.tasks = [task for task in tasks if task.due_conditions]
         self.due_query = DueQuery([task.due_conditions for task in self.tasks])
         self._issue_tokens()

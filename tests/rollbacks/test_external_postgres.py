@@ -74,7 +74,7 @@ def running_poll(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         submit_due_runs(poller)
         polled.set()
 
-    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
+    monkeypatch.setattr(worker, "list_periodic_tasks", list)
     monkeypatch.setattr(worker.Poller, "_submit_due_runs", submit)
     poll = worker.Poller()
     poll.start()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 
@@ -36,10 +37,8 @@ def topic(transactional_db: None) -> Iterator[stream.Topic]:
         count = Event.objects.filter(organisation=organisation, kind="test.said").count()
         return f"<p>{count}\r\nfor {audience}</p>"
 
-    stream.register_topic("test", concerns=lambda event, key: event.kind == "test.said", render=render)
-    stream.register_topic(
-        "test-items", concerns=lambda event, key: event.kind == "test.said", serialize_event=lambda event: event.text
-    )
+    stream.live_topic("test", concerns=lambda event, key: event.kind == "test.said")(render)
+    stream.event_feed("test-items", concerns=lambda event, key: event.kind == "test.said")(lambda event: event.text)
     # Topic(organisation, renderer name, key, audience); "inside" is the internal audience.
     new_topic = stream.Topic(organisation.pk, "test", "key", "inside")
     renders_by_topic[new_topic] = rendered_audiences
@@ -147,9 +146,8 @@ def test_time_dependent_topic_is_rerendered_for_all_viewers(
     monkeypatch.setattr(hub, "FALLBACK_POLL_SECONDS", 0.1)
     default_renderer = stream.RENDERERS["test"]
     renderings = iter(range(100))
-    stream.register_topic(
-        "test",
-        concerns=default_renderer.concerns,
+    stream.RENDERERS["test"] = dataclasses.replace(
+        default_renderer,
         render=lambda *_: f"<p>{next(renderings)}</p>",
         needs_refresh=lambda key: key == "key",
     )

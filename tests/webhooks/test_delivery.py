@@ -9,7 +9,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.communications.models import Notification
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 from apps.core.task_isolation import start_thread
 from apps.incidents import events as incident_events
 from apps.incidents import lifecycle as incidents
@@ -30,7 +30,9 @@ def test_only_later_subscribed_events_of_the_organisation_are_sent(subscribe, ad
     incidents.resolve(earlier, by=SYSTEM)
     declare(EnvironmentFactory(), "Another organisation")
     declare(environment, "Späť 💥")
-    due_query = DueQuery([task.due_conditions for task in PERIODIC_TASKS if task.function is worker.deliver_webhooks])
+    due_query = DueQuery(
+        [task.due_conditions for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
+    )
 
     assert any(due_query.execute())
     assert receiver.receive_titles() == ["Späť 💥"]
@@ -132,11 +134,13 @@ def test_endpoint_that_throttles_for_three_days_is_disabled(receiver, environmen
 
 
 def test_idle_portal_gets_no_extra_statement_or_call():
-    (task,) = [task for task in PERIODIC_TASKS if task.function is worker.deliver_webhooks]
+    (task,) = [task for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
     # Tasks with the same interval share one statement for their due conditions.
-    intervals = {other.interval_seconds for other in PERIODIC_TASKS if other.due_conditions and other is not task}
+    intervals = {
+        other.interval_seconds for other in list_periodic_tasks() if other.due_conditions and other is not task
+    }
     assert task.interval_seconds in intervals
-    assert not task.runs_when_idle
+    assert task.max_skip_seconds is None
 
 
 @pytest.mark.parametrize(("failing_days", "state"), [(1, "failing"), (3, "disabled")])

@@ -17,8 +17,8 @@ from apps.accounts.models import GroupMapping, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api.tokens import SCOPES
 from apps.accounts.roles import directory_groups
+from apps.accounts.token_format import SCOPES
 from apps.core.exceptions import ForbiddenError
 
 router = Router(tags=["people"])

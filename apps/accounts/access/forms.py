@@ -10,9 +10,9 @@ from django.http import QueryDict
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role
-from apps.accounts.rest_api.tokens import SCOPES
 from apps.accounts.roles.staffing import find_unused_roles
 from apps.accounts.roles.widgets import RoleRadios
+from apps.accounts.token_format import SCOPES
 
 SCOPE_LABELS = {
     "read": "Read: view everything you have access to",

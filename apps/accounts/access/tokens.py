@@ -9,13 +9,12 @@ from typing import NamedTuple
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts import rest_api
 from apps.accounts.actors import Actor
 from apps.accounts.events import TOKEN_CREATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rest_api import tokens
+from apps.accounts.token_format import APPROVE, SCOPES, generate_secret
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -53,12 +52,12 @@ def create_token(
     requested_scopes = _clean_scopes(scopes)
     if by is not SYSTEM:  # the `token` management command and test fixtures are exempt
         _reject_unusable_token(person, requested_scopes, expires_at)
-    if rest_api.APPROVE in requested_scopes:
+    if APPROVE in requested_scopes:
         max_expiry = timezone.now() + MAX_APPROVE_TOKEN_LIFETIME
         expires_at = min(expires_at or max_expiry, max_expiry)
     if not name.strip():
         raise InvalidInputError("name: enter a token name.", field="name")
-    prefix, secret, secret_hash = tokens.generate_secret()
+    prefix, secret, secret_hash = generate_secret()
     token = Token.objects.create(
         organisation=organisation,
         person=person,
@@ -102,8 +101,8 @@ def _reject_unusable_token(person: Person | None, scopes: list[str], expires_at:
 def _clean_scopes(scopes: Iterable[str]) -> list[str]:
     """Validate and deduplicate the scopes, keeping their order. The default is read-only."""
     unique_scopes = list(dict.fromkeys(scopes)) or ["read"]
-    if unknown_scopes := [scope for scope in unique_scopes if scope not in tokens.SCOPES]:
-        valid_scopes = ", ".join(tokens.SCOPES)
+    if unknown_scopes := [scope for scope in unique_scopes if scope not in SCOPES]:
+        valid_scopes = ", ".join(SCOPES)
         raise InvalidInputError(
             f"scopes: unknown scope {unknown_scopes[0]}. Valid scopes: {valid_scopes}.", field="scopes"
         )

@@ -17,21 +17,22 @@ from apps.accounts.models import FailedSignIn, Person, User
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError
+from apps.core.hooks import HookList
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.isolation.row_security import unrestricted
 
 ErasureBlocker = Callable[[Person], str]
-_blockers: list[ErasureBlocker] = []
-_cleanup_hooks: list[Callable[[Person], None]] = []
+_blockers: HookList[ErasureBlocker] = HookList("erasure blocker")
+_cleanup_hooks: HookList[Callable[[Person], None]] = HookList("erasure cleanup")
 
 
 def register_erasure_blocker(blocker: ErasureBlocker) -> None:
-    """Register a callback that returns why a person cannot be erased yet, or "". Call from an app's `ready()`."""
+    """Register a callback that returns why a person cannot be erased yet, or "". Call from an app's `hooks.py`."""
     _blockers.append(blocker)
 
 
 def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
-    """Register a callback that deletes an app's data about an erased person. Call from the app's `ready()`.
+    """Register a callback that deletes an app's data about an erased person. Call from the app's `hooks.py`.
 
     When it runs, the person's email has already been replaced with the placeholder everywhere.
     """

@@ -11,7 +11,7 @@ from django.http import QueryDict
 from apps.accounts.models import Organisation, Person, Role, User
 from apps.accounts.roles.staffing import find_unused_roles
 from apps.accounts.roles.widgets import RoleCheckboxes, RoleRadios
-from apps.core.time_zones import SELECTABLE_ZONES
+from apps.core.time_zones import list_selectable_zones
 
 
 class PersonForm(forms.Form):
@@ -52,7 +52,7 @@ class DetailsForm(forms.Form):
     time_zone = forms.ChoiceField(
         label="Time zone",
         required=False,
-        choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in SELECTABLE_ZONES)],
+        choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in list_selectable_zones())],
     )
 
 

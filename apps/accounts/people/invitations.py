@@ -22,6 +22,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.people import invite_links
 from apps.core.email_layout import render_email
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 
 log = logging.getLogger("apps.accounts")
@@ -110,6 +111,7 @@ def get_due_invitees() -> QuerySet[Person]:
     return Person.objects.filter(invitation_due_at__lte=Now())
 
 
+@periodic_task("send bulk invitations", interval_seconds=5, due=[get_due_invitees])
 def send_due() -> int:
     """Send a batch of due invitations and return how many were handled. Failures are retried.
 

@@ -8,6 +8,9 @@ from django.db.models import Case, Q, QuerySet, Value, When
 
 from apps.accounts.models import Membership, Person
 from apps.accounts.on_call.schedule import list_on_call
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory
 from apps.core.pickers.picker import QuerySetPicker
 
 
@@ -34,10 +37,12 @@ class PeoplePicker(QuerySetPicker):
         return row.email
 
 
+@picker_factory("people", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def active_people_picker(person: Person, context_key: str) -> PeoplePicker:
     return PeoplePicker(_get_people(person.organisation_id).filter(active=True), person)
 
 
+@picker_factory("people-and-invited", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def active_or_invited_picker(person: Person, context_key: str) -> PeoplePicker:
     """Return a picker of active people and those with a pending invitation."""
     active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)

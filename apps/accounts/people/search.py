@@ -9,9 +9,10 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 
 
+@search_source(ResultKind.USER)
 def search_people(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find users by name or email. Erased users are excluded."""
     if not may_in_any_scope(viewer, SEE_INTERNAL):

@@ -1,24 +1,32 @@
-"""The picker registry. Each app registers its pickers in its `apps.py`."""
+"""The picker registry. An app's `pages.py` imports the modules that declare a picker."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TypeVar
 from urllib.parse import urlencode
 
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.core.discovery import Registry
 from apps.core.exceptions import NotFoundError, PermissionResult
 from apps.core.pickers.picker import Picker
 
 PickerFactory = Callable[[Person, str], Picker]
 PermissionCheck = Callable[[Person], PermissionResult]
-_registry: dict[str, tuple[PickerFactory, PermissionCheck]] = {}
+Factory = TypeVar("Factory", bound=PickerFactory)
+_registry: Registry[str, tuple[PickerFactory, PermissionCheck]] = Registry("pages")
 
 
-def register_picker(name: str, factory: PickerFactory, *, permission_check: PermissionCheck) -> None:
-    """Register a picker. `factory(person, context_key)` returns the person's choices for that context."""
-    _registry[name] = (factory, permission_check)
+def picker_factory(name: str, *, permission_check: PermissionCheck) -> Callable[[Factory], Factory]:
+    """Declare a picker. The decorated `factory(person, context_key)` returns the person's choices for that context."""
+
+    def register(factory: Factory) -> Factory:
+        _registry.register(name, (factory, permission_check))
+        return factory
+
+    return register
 
 
 def get_picker(name: str, person: Person, context_key: object = "") -> Picker:

@@ -54,10 +54,6 @@ Conventions:
 """
 
 from apps.accounts.rest_api.bearer import (
-    ADMIN,
-    APPROVE,
-    READ,
-    WRITE,
     BearerAuth,
     ServiceAccount,
     get_actor,
@@ -69,6 +65,7 @@ from apps.accounts.rest_api.idempotency import created_with_secret, idempotent, 
 from apps.accounts.rest_api.pagination import get_keyset_page, paginate, paginate_history
 from apps.accounts.rest_api.pending_changes import PendingChangesResponse, PendingChangeSummary
 from apps.accounts.rest_api.references import get_or_404, resolve_reference
+from apps.accounts.token_format import ADMIN, APPROVE, READ, WRITE
 from apps.core.api.bodies import (
     AS_MINUTES,
     Body,

@@ -12,11 +12,11 @@ from apps.accounts.actors import Principal, ServiceAccount
 from apps.accounts.models import Person, Token
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import tokens
+from apps.accounts.token_format import ADMIN, APPROVE, READ, WRITE
 from apps.core.api.problems import UnauthenticatedError
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.timeline.isolation import row_security
 
-READ, WRITE, APPROVE, ADMIN = "read", "write", "approve", "admin"
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
 SERVICE_PERMISSIONS_BY_SCOPE = {
     READ: {permission_codes.SEE_INTERNAL},

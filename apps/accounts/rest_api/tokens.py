@@ -1,15 +1,9 @@
-"""API token lookup and rate limiting. Tokens are `rb_<prefix>_<secret>`; only the secret's SHA-256 is stored.
-
-The secret has 256 random bits.
-"""
+"""API token lookup and rate limiting."""
 
 from __future__ import annotations
 
-import hashlib
 import hmac
-import secrets
 from datetime import timedelta
-from typing import NamedTuple
 
 from django.conf import settings
 from django.db.models import F, Q
@@ -18,33 +12,15 @@ from django.utils import timezone
 
 from apps.accounts import attempt_counter, rate_limits
 from apps.accounts.models import Token
+from apps.accounts.token_format import hash_secret
 from apps.core.api.problems import RateLimitError
 
-SCOPES = ("read", "write", "approve", "admin")
 SCIM_SCOPE = "scim"
 RATE_LIMIT_WINDOW = timedelta(seconds=60)
 MAX_CALLS_PER_WINDOW = getattr(settings, "API_CALLS_PER_MINUTE", 3000)
 MAX_FAILURES_PER_WINDOW = 100
 MAX_GUESSES = 10  # per token and IP address
 GUESS_WINDOW = timedelta(minutes=15)
-
-
-class GeneratedSecret(NamedTuple):
-    """A new token. `secret` is shown once; only `prefix` and `secret_hash` are stored."""
-
-    prefix: str
-    secret: str
-    secret_hash: str
-
-
-def generate_secret() -> GeneratedSecret:
-    prefix = secrets.token_hex(6)
-    secret = secrets.token_hex(32)
-    return GeneratedSecret(prefix, f"rb_{prefix}_{secret}", hash_secret(secret))
-
-
-def hash_secret(secret: str) -> str:
-    return hashlib.sha256(secret.encode("utf-8", "replace")).hexdigest()
 
 
 def authenticate(raw_token: str, request: HttpRequest, *, for_scim: bool = False) -> Token | None:

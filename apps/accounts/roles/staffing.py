@@ -1,6 +1,6 @@
 """Finds required roles that have no holder, a single holder, or an unreachable holder.
 
-Higher-level apps register the roles they require in their `apps.py`.
+Higher-level apps register the roles they require in their `hooks.py`.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from apps.accounts.roles.holders import Holder
 from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
 from apps.accounts.standard_roles import STANDARD_ROLES, STARTER_ROLES
 from apps.accounts.visibility import get_visibility
+from apps.core.hooks import HookList
 
 
 @dataclass(frozen=True)
@@ -57,11 +58,11 @@ class RoleStaffing:
 
 
 RequirementProvider = Callable[[UUID], Iterable[RoleRequirement]]
-_requirement_callbacks: list[RequirementProvider] = []
+_requirement_callbacks: HookList[RequirementProvider] = HookList("role requirement provider")
 
 
 def register_role_requirements(provider: RequirementProvider) -> None:
-    """Register a callback that returns the role requirements for an organisation ID. Call from an app's `ready()`."""
+    """Register a callback that returns the role requirements for an organisation ID. Call from an app's `hooks.py`."""
     _requirement_callbacks.append(provider)
 
 

@@ -12,6 +12,7 @@ from apps.accounts.models import Person, ScimChange, ScimDirectory, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import tokens
+from apps.accounts.token_format import generate_secret
 from apps.core.api.problems import UnauthenticatedError
 from apps.timeline.audit_log import record_event
 
@@ -23,7 +24,7 @@ def create_token(*, by: Person) -> access_tokens.IssuedToken:
     """Create the SCIM token, and revoke the previous one."""
     may(by, ADMINISTER).raise_if_denied()
     revoke_token(by=by)
-    generated = tokens.generate_secret()
+    generated = generate_secret()
     token = Token.objects.create(
         organisation=by.organisation,
         name="SCIM",

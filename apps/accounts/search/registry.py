@@ -1,15 +1,17 @@
-"""The registry of search sources, and the search across them. Each app registers its sources in its `apps.py`."""
+"""The registry of search sources, and the search across them. An app's `pages.py` imports its sources."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import TypeVar
 
 from django.db.models import TextChoices
 
 from apps.accounts.actors import Principal
 from apps.accounts.search.query import SearchQuery
+from apps.core.discovery import Registry
 from apps.core.pickers.normalisation import normalise_name
 
 DEFAULT_LIMIT, MAX_LIMIT = 5, 50  # results of each kind
@@ -53,15 +55,21 @@ class ResultGroup:
 
 
 SearchSource = Callable[[Principal, SearchQuery, int], Sequence[SearchResult]]
-_sources: dict[ResultKind, tuple[SearchSource, bool]] = {}
+Source = TypeVar("Source", bound=SearchSource)
+_sources: Registry[ResultKind, tuple[SearchSource, bool]] = Registry("pages")
 
 
-def register_search_source(kind: ResultKind, source: SearchSource, *, has_suggestions: bool = False) -> None:
-    """Register `source(viewer, query, limit)`, which must match and return only what the viewer may read.
+def search_source(kind: ResultKind, *, has_suggestions: bool = False) -> Callable[[Source], Source]:
+    """Declare `source(viewer, query, limit)`, which must match and return only what the viewer may read.
 
     With `has_suggestions`, the source is also called for an empty query.
     """
-    _sources[kind] = (source, has_suggestions)
+
+    def register(source: Source) -> Source:
+        _sources.register(kind, (source, has_suggestions))
+        return source
+
+    return register
 
 
 def search(viewer: Principal, query: SearchQuery, *, kind: str = "", limit: int = DEFAULT_LIMIT) -> list[ResultGroup]:

@@ -19,6 +19,7 @@ from django.utils import timezone
 from apps.accounts import rate_limits, sessions
 from apps.accounts.events import SIGN_IN_FAILED, SIGNED_IN, SIGNED_OUT
 from apps.accounts.models import FailedSignIn, Person, User
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
@@ -52,6 +53,7 @@ def queue_failure(request: HttpRequest, email: str, reason: str) -> None:
     FailedSignIn.objects.create(email=email.strip().lower()[:254], ip_address=client_ip, reason=reason)
 
 
+@periodic_task("audit failed sign-ins", interval_seconds=2, due=[FailedSignIn.objects.all])
 def record_queued_failures() -> int:
     """Move queued failed sign-ins to the audit log, throttled per account. Those for unknown emails are discarded.
 

@@ -17,7 +17,7 @@ from apps.accounts.sign_in import first_administrator
 from apps.accounts.sign_in.views import sign_in_with_password
 from apps.core.base_path import with_base_path
 from apps.core.forms import capture_form_errors
-from apps.core.time_zones import SELECTABLE_ZONES
+from apps.core.time_zones import list_selectable_zones
 
 
 @login_not_required
@@ -53,7 +53,7 @@ class SetUpForm(forms.Form):
     )
     time_zone = forms.ChoiceField(
         label="Time zone",
-        choices=[("UTC", "UTC"), *((zone, zone) for zone in SELECTABLE_ZONES)],
+        choices=[("UTC", "UTC"), *((zone, zone) for zone in list_selectable_zones())],
         widget=forms.Select({"data-own-time-zone": ""}),
     )
     name = forms.CharField(label="Your name", max_length=200)

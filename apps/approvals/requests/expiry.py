@@ -16,6 +16,7 @@ from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
 from apps.timeline.audit_log import SYSTEM
 
@@ -28,6 +29,9 @@ def get_open_requests() -> QuerySet[ApprovalRequest]:
 BATCH_SIZE = 100
 
 
+@periodic_task(
+    "expire approval requests", interval_seconds=5, due=[get_open_requests, acknowledgements.get_newly_overdue]
+)
 def process_deadlines() -> int:
     """Act on every approval deadline that has passed, and return the total number of changes."""
     now = database_now()

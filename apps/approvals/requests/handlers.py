@@ -1,4 +1,4 @@
-"""Registry of callbacks for decided approval requests. Each app registers its request kinds in its `apps.py`."""
+"""Registry of callbacks for decided approval requests. Each app registers its request kinds in its `hooks.py`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
+from apps.core.discovery import Registry
 from apps.timeline.audit_log import System
 
 # (request, viewer) → a template context that names its template in "template", or None
@@ -40,7 +41,7 @@ class DecisionHandlers:
     section: SectionBuilder | None = None
 
 
-DECISION_HANDLERS: dict[str, DecisionHandlers] = {}
+DECISION_HANDLERS: Registry[str, DecisionHandlers] = Registry("hooks")
 
 
 def register_decision_handlers(
@@ -54,14 +55,13 @@ def register_decision_handlers(
     allows_break_glass: bool = False,
     section: SectionBuilder | None = None,
 ) -> None:
-    """Register the callbacks for granted, rejected and expired requests of `kind`. Call it from an app's `ready()`.
+    """Register the callbacks for granted, rejected and expired requests of `kind`. Call it from an app's `hooks.py`.
 
     `facts` and `section` supply content for approvers. Pass `consumes_votes=False` if the approved action itself has
     Postgres count the votes and mark them as used.
     """
-    DECISION_HANDLERS[kind] = DecisionHandlers(
-        granted, rejected, expired, facts, consumes_votes, allows_break_glass, section
-    )
+    handlers = DecisionHandlers(granted, rejected, expired, facts, consumes_votes, allows_break_glass, section)
+    DECISION_HANDLERS.register(kind, handlers)
 
 
 def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:

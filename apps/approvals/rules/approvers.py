@@ -9,7 +9,9 @@ from django.db.models import OuterRef, Q, QuerySet
 
 from apps.accounts.models import Person, Role
 from apps.accounts.people.people_picker import PeoplePicker
-from apps.accounts.permission_codes import APPROVE, PROPOSE
+from apps.accounts.permission_codes import APPROVE, PROPOSE, SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory
 
 UNUSABLE_PASSWORD_PREFIX = "!"  # noqa: S105
 
@@ -40,6 +42,7 @@ def get_approvers(organisation_id: UUID | OuterRef, roles: Iterable[str] | None 
     return get_people_with_login(organisation_id).filter(role_filter).distinct().order_by("name")
 
 
+@picker_factory("deciders", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def participant_picker(person: Person, context_key: str) -> PeoplePicker:
     """Return a picker of the participants in the person's organisation."""
     participants = Person.objects.filter(pk__in=get_participants(person.organisation_id).values("pk"))

@@ -26,6 +26,7 @@ from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX, enqueue
 from apps.communications.outbox.scoped_channels import CHAT_ROLE
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_queue
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
@@ -89,6 +90,7 @@ def get_due_channels() -> QuerySet[IncidentChannel]:
     return IncidentChannel.objects.filter(next_attempt_at__lte=Now())
 
 
+@periodic_task("create incident channels", interval_seconds=2, due=[get_due_channels])
 def create_due_channels() -> int:
     """Make one attempt for each channel that is due. Return the number of attempts. Idempotent."""
     return sum(process_queue(get_due_channels().order_by("next_attempt_at"), _create_channel, lease=LEASE_DURATION))

@@ -33,6 +33,7 @@ from apps.communications.outbox.route_matching import has_eligible_route
 from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
 from apps.communications.time_format import format_local_time
 from apps.core.clock import clock_timestamp, database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.incidents.scope import describe_environments, for_viewer, get_environment_ids
@@ -92,6 +93,7 @@ def get_due_messages() -> QuerySet[LiveMessage]:
     return LiveMessage.objects.filter(next_check_at__lte=Now(), notification__state="delivered")
 
 
+@periodic_task("update live chat messages", interval_seconds=2, due=[get_due_messages])
 def refresh_due() -> int:
     """Edit every due message that is out of date, and return how many were edited. Idempotent."""
     return sum(process_each(_claim_due(), _refresh_message, lease=LEASE_DURATION))

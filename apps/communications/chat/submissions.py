@@ -33,6 +33,7 @@ from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_queue
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
@@ -115,6 +116,7 @@ def get_due_submissions() -> QuerySet[ChatSubmission]:
     return ChatSubmission.objects.filter(next_attempt_at__lte=Now())
 
 
+@periodic_task("plan proposals from chat", interval_seconds=2, due=[get_due_submissions])
 def plan_due_proposals() -> int:
     """Plan and propose the submitted rollbacks, and report each result to its user. Return how many. Idempotent."""
     return sum(process_queue(get_due_submissions().order_by("created_at"), _plan_and_report, lease=LEASE_DURATION))
@@ -133,6 +135,7 @@ def _plan_and_report(submission_id: UUID) -> bool:
     return True
 
 
+@periodic_task("delete old chat submissions", interval_seconds=3600)
 def delete_expired() -> int:
     """Delete the submissions whose dialogs can no longer be open. Return how many."""
     deleted_count, _ = ChatSubmission.objects.filter(created_at__lt=database_now() - RETENTION).delete()

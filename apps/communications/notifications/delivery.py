@@ -25,6 +25,7 @@ from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
 from apps.communications.people.page_links import mask_secret_link
 from apps.communications.subscribers import mailing
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_queue, run_phases
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
@@ -71,6 +72,9 @@ def get_due_notifications() -> QuerySet[Notification]:
     return due.exclude(_IS_BLOCKED)
 
 
+@periodic_task(
+    "deliver notifications", interval_seconds=2, due=[get_due_notifications, *dispatcher.list_sweep_conditions()]
+)
 def deliver_due() -> int:
     """Queue any missed messages and send those that are due. Return the number delivered. Idempotent."""
     run_phases(dispatcher.sweep)
@@ -83,6 +87,9 @@ def get_due_page_notifications() -> QuerySet[Notification]:
     return get_due_notifications().exclude(_IS_ROUTINE)
 
 
+@periodic_task(
+    "deliver pages", interval_seconds=2, due=[get_due_page_notifications], max_skip_seconds=PAGING_MAX_SKIP_SECONDS
+)
 def deliver_pages() -> int:
     """Send the pages that are due, even while `deliver_due` waits for a slow provider. Return the number delivered."""
     due = get_due_page_notifications().order_by("attempts", "next_attempt_at")  # a retry is likely to be slow again

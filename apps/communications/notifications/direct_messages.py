@@ -30,6 +30,7 @@ from apps.communications.outbox.outbox import RelatedObjects, enqueue
 from apps.communications.outbox.scoped_channels import find_connection, list_connections
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.events import RESERVATION_REQUESTED
 from apps.deployments.schedule_models import Reservation
@@ -203,6 +204,7 @@ def get_incidents_due_for_update() -> QuerySet[Incident]:
     return Incident.objects.active().filter(next_update_at__lt=Now() + REMINDER_LEAD_TIME)
 
 
+@periodic_task("send status update reminders", interval_seconds=10, due=[get_incidents_due_for_update])
 def send_update_reminders() -> int:
     """Post a chat reminder when a status update is due soon, and another when it is well overdue; each once."""
     now = database_now()

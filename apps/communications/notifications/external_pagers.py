@@ -13,6 +13,7 @@ from django.db.models import Q, QuerySet
 from apps.communications.chat.pagerduty_incidents import list_pager_slugs
 from apps.communications.models import Notification, PageState
 from apps.communications.outbox.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers.models import Connection
 from rollback_portal.sdk.contract import ActionCall
@@ -63,6 +64,7 @@ def get_outdated_triggers() -> QuerySet[Notification]:
     return open_triggers.filter(_IS_RESOLVED | is_acknowledged_here)
 
 
+@periodic_task("update external pagers", interval_seconds=2, due=[get_outdated_triggers])
 def queue_state_changes() -> int:
     """Queue the outstanding acknowledgements and resolutions, and return how many."""
     return sum(process_each(get_outdated_triggers(), _queue_state_change))

@@ -8,6 +8,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.communications.notifications.dispatcher import SWEEP_WINDOW, enqueue, get_incident_chat
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks.models import FollowUpStage
 from apps.rollbacks.states import StageState
@@ -27,6 +28,7 @@ def get_failed_stages() -> QuerySet[FollowUpStage]:
     )
 
 
+@periodic_task("warn of failed follow-up checks", interval_seconds=5, due=[get_failed_stages])
 def queue_warnings() -> int:
     """Queue one warning for each recently failed stage. Return how many."""
     failed_stages = get_failed_stages().select_related("rollback__incident", "rollback__service", "rollback__group")

@@ -20,6 +20,7 @@ from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.notifications.run_notifications import MAX_AGE, list_failure_recipients
 from apps.communications.outbox.scoped_channels import list_run_connections
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each
 from apps.deployments.models import Pin
 from apps.rollbacks.groups.models import RollbackGroup
@@ -35,6 +36,7 @@ def get_recent_groups() -> QuerySet[RollbackGroup]:
     return groups.exclude(approved_at=None)
 
 
+@periodic_task("announce rollback groups", interval_seconds=2, due=[get_recent_groups])
 def announce_groups() -> int:
     """Announce each coordinated rollback that has started or recently ended. Return the number of messages queued."""
     groups = load_rows(get_recent_groups().select_related("joint_approval", "incident__commander", "requester"))

@@ -38,6 +38,7 @@ from apps.communications.subscribers.past_recipients import (
 from apps.communications.updates import resolution
 from apps.communications.updates.approval import get_required_approval
 from apps.communications.updates.posting import lock_incident
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.incidents import events, scope
@@ -100,6 +101,7 @@ def get_incidents_to_reconcile() -> QuerySet[Incident]:
     )
 
 
+@periodic_task("notify past incident recipients", interval_seconds=20, due=[get_incidents_to_reconcile])
 def notify_past_recipients() -> int:
     """Queue the notices that are due and return the number of notifications. Idempotent."""
     return sum(process_each(get_incidents_to_reconcile(), _reconcile))

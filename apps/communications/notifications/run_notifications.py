@@ -20,6 +20,7 @@ from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.notifications.run_messages import format_ended_message, format_started_message
 from apps.communications.outbox.scoped_channels import list_run_connections
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
 from apps.rollbacks.groups.models import RollbackGroup
@@ -49,6 +50,7 @@ def _get_ungrouped_runs() -> QuerySet[Rollback]:
     return Rollback.objects.filter(group=None, is_unattended_drill=False)
 
 
+@periodic_task("announce run progress", interval_seconds=2, due=[get_recently_started_runs, get_recently_ended_runs])
 def announce_runs() -> int:
     """Announce each recently started or ended run once. Return the number of notifications queued."""
     started_count = _announce_unhandled(get_recently_started_runs(), "started", format_started_message)

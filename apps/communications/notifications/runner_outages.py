@@ -17,6 +17,7 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.time_format import format_local_time
 from apps.core.ids import new_id
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection, Runner
@@ -25,6 +26,11 @@ from apps.providers.runners import outages
 MAX_LISTED_RUNNERS = 10
 
 
+@periodic_task(
+    "report runner outages",
+    interval_seconds=10,
+    due=[outages.get_unnoticed, outages.get_reconnected, outages.get_reportable],
+)
 def report_outages() -> int:
     """Update the runners' outages and report those that are due. Return the number of changes."""
     change_count = sum(run_phases(outages.track_outages))

@@ -21,6 +21,7 @@ from apps.communications.outbox.scoped_channels import CHAT_ROLE
 from apps.communications.subscribers.past_recipients import list_past_recipients, record_message
 from apps.communications.updates.posting import lock_incident
 from apps.communications.updates.resolution import SWEEP_WINDOW
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import scope
@@ -37,6 +38,7 @@ def get_recently_rescoped_incidents() -> QuerySet[Incident]:
     return Incident.objects.active().filter(Exists(_get_recent_events().filter(incident=OuterRef("pk"))))
 
 
+@periodic_task("announce incident scope changes", interval_seconds=30, due=[get_recently_rescoped_incidents])
 def announce_missed_changes() -> int:
     """Queue the announcements that were missed because a process crashed. Return the number queued."""
     return sum(process_each(get_recently_rescoped_incidents(), announce_scope_changes))

@@ -39,6 +39,7 @@ from apps.communications.outbox.outbox import NotificationFields, enqueue
 from apps.communications.outbox.route_matching import list_eligible_routes
 from apps.communications.outbox.scoped_channels import list_run_connections
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
@@ -108,6 +109,7 @@ def get_stopped_groups() -> QuerySet[RollbackGroup]:
     return RollbackGroup.objects.unfinished().filter(state=RollbackState.NEEDS_OPERATOR)
 
 
+@periodic_task("notify about stopped runs", interval_seconds=2, due=[get_stopped_runs, get_stopped_groups])
 def notify_operators(now: datetime | None = None) -> int:
     """Send the notifications that are due for rollbacks that need an operator. Return the number handled."""
     runs = get_stopped_runs().select_related(*RELATED_FIELDS)

@@ -20,6 +20,7 @@ from apps.communications.notifications.personal_messages import URGENT_SEVERITIE
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.outbox.scoped_channels import find_connection, list_additional_connections
 from apps.communications.paging import lifecycle, messages
+from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.alert_incidents import format_title
@@ -57,6 +58,12 @@ def get_unannounced_detections() -> QuerySet[IncidentDetection]:
     return detections.filter(~Exists(pages), ~Exists(notifications))
 
 
+@periodic_task(
+    "page on-call responders",
+    interval_seconds=3,
+    due=[get_unannounced_detections],
+    max_skip_seconds=PAGING_MAX_SKIP_SECONDS,
+)
 def page_on_call() -> int:
     """Announce the new detections, once per severity. Return the number of notifications."""
     return sum(process_each(get_unannounced_detections(), _announce_detection))
@@ -72,6 +79,9 @@ def has_unannounced_signal(incident: Incident) -> bool:
     return detections.exists() or get_alerts_to_page().filter(incident=incident).exists()
 
 
+@periodic_task(
+    "page for new alerts", interval_seconds=2, due=[get_alerts_to_page], max_skip_seconds=PAGING_MAX_SKIP_SECONDS
+)
 def page_for_new_alerts() -> int:
     """Queue the due pages for alerts that joined or reopened an incident. Return the number of notifications."""
     due_pages = get_alerts_to_page().order_by("page_due_at").values_list("incident", "page_due_at").distinct()

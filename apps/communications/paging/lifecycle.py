@@ -17,6 +17,7 @@ from apps.communications.models import Notification, Page, PageLevel, PageState
 from apps.communications.paging import escalation, recipients
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
+from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.detection.models import Alert
@@ -143,6 +144,9 @@ def get_due_pages() -> QuerySet[Page]:
     return pages.filter(must_escalate | Q(incident__resolved_at__isnull=False))
 
 
+@periodic_task(
+    "escalate and resolve pages", interval_seconds=2, due=[get_due_pages], max_skip_seconds=PAGING_MAX_SKIP_SECONDS
+)
 def advance_due_pages() -> int:
     """Resolve or escalate the pages that are due, and return how many were examined."""
     return len(process_each(get_due_pages(), _advance))

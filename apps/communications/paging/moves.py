@@ -16,6 +16,7 @@ from apps.communications.notifications.personal_messages import URGENT_SEVERITIE
 from apps.communications.paging import lifecycle, recipients
 from apps.communications.paging.alert_paging import has_unannounced_signal
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.events import MOVED
@@ -41,6 +42,7 @@ def get_moved_incidents() -> QuerySet[Incident]:
     return incidents.filter(has_page_from_before_move | needs_first_page)
 
 
+@periodic_task("transfer pages after a move", interval_seconds=3, due=[get_moved_incidents])
 def transfer_pages() -> int:
     """Review the pages of the incidents that have moved. Return the number of new pages."""
     return sum(process_each(get_moved_incidents(), _transfer))

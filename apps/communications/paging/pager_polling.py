@@ -12,6 +12,7 @@ from apps.communications.models import Notification, Page, PageState
 from apps.communications.notifications import delivery
 from apps.communications.paging import lifecycle
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from rollback_portal.sdk.contract import ObservedState
 
@@ -25,6 +26,7 @@ def get_unanswered_triggers() -> QuerySet[Notification]:
     return Notification.objects.filter(page__in=pages, pager_state=PageState.TRIGGERED, state="delivered")
 
 
+@periodic_task("poll external pagers", interval_seconds=30, due=[get_unanswered_triggers])
 def poll_pagers() -> None:
     process_each(get_unanswered_triggers().select_related("connection", "page"), _poll)
 

@@ -12,9 +12,11 @@ from apps.checks.models import ProbeRound
 from apps.communications.models import Component, DailyCheckSummary
 from apps.communications.status_page.components import HISTORY_PERIOD
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 
 
+@periodic_task("summarise synthetic checks", interval_seconds=900)
 def summarise_checks() -> int:
     """Update each component's summaries from its latest one onwards, and delete expired ones. Idempotent.
 

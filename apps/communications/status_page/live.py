@@ -11,6 +11,7 @@ from apps.communications.updates.milestones import GROUP_MILESTONES, RUN_MILESTO
 from apps.incidents.events import SCOPE_EVENT_KINDS
 from apps.incidents.models import Incident
 from apps.incidents.streams import EXTERNAL, load_incident
+from apps.timeline.live.stream import live_topic
 from apps.timeline.models import Event, Visibility
 
 NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"
@@ -55,10 +56,12 @@ def is_ongoing(key: str) -> bool:
     return Incident.objects.filter(Q(resolved_at=None) | Q(merged_into__isnull=False), pk=key).exists()
 
 
+@live_topic(NEWEST_FIRST, concerns=is_affected_by, needs_refresh=is_ongoing)
 def render_newest_first(key: str, audience: str) -> str:
     return _render_status(key, audience, oldest_first=False)
 
 
+@live_topic(OLDEST_FIRST, concerns=is_affected_by, needs_refresh=is_ongoing)
 def render_oldest_first(key: str, audience: str) -> str:
     return _render_status(key, audience, oldest_first=True)
 

@@ -19,6 +19,7 @@ from apps.accounts.visibility import get_internal_visibility
 from apps.communications import events, status_labels
 from apps.communications.models import Link
 from apps.communications.permissions import may_post_update
+from apps.communications.status_page.live import LINK_ADMISSION
 from apps.communications.updates.posting import AUDIENCE_LABELS
 from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
@@ -26,6 +27,7 @@ from apps.incidents import scope
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import record_event
+from apps.timeline.live.stream import credential_validator
 from apps.timeline.models import Visibility
 
 AUDIENCES = (Visibility.STAKEHOLDER, Visibility.PUBLIC)
@@ -101,6 +103,7 @@ def filter_active(links: QuerySet[Link]) -> QuerySet[Link]:
     return links.filter(Q(expires_at=None) | Q(expires_at__gt=timezone.now()), revoked_at=None)
 
 
+@credential_validator(LINK_ADMISSION)  # a stream opened through a share link stays open only while the link is active
 def filter_active_ids(link_ids: set[str]) -> set[str]:
     """Return the link ids (as strings) whose streams may stay open. One query."""
     active_links = filter_active(Link.objects.filter(pk__in=[UUID(link_id) for link_id in link_ids]))

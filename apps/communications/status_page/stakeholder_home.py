@@ -24,6 +24,7 @@ from apps.deployments.models import Environment
 from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
 from apps.incidents.streams import get_audience_visibility
+from apps.timeline.live.stream import live_topic
 from apps.timeline.models import Event
 
 TOPIC = "stakeholder-home"
@@ -93,6 +94,7 @@ def is_affected_by(event: Event, key: str) -> bool:
     return event.incident_id is not None and live.is_affected_by(event, str(event.incident_id))
 
 
+@live_topic(TOPIC, concerns=is_affected_by, needs_refresh=lambda key: True)  # health changes without events
 def render_fragment(key: str, audience: str) -> str:
     """Render the live fragment for the organisation whose ID is `key`."""
     home = build_home(Organisation.objects.get(pk=key), get_audience_visibility(audience))

@@ -31,6 +31,7 @@ from apps.communications.subscribers.past_recipients import (
     list_past_recipients,
 )
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 
 MAX_END_AGE = timedelta(days=1)
@@ -45,6 +46,7 @@ def get_unannounced_maintenance() -> QuerySet[Maintenance]:
     return Maintenance.objects.exclude(notified_revision=F("revision"))
 
 
+@periodic_task("announce maintenance", interval_seconds=5, due=[get_unannounced_maintenance])
 def notify_of_maintenance() -> int:
     """Queue notices for each maintenance whose latest revision has not been sent. Return the number queued."""
     return sum(process_each(get_unannounced_maintenance().values_list("pk", flat=True), _reconcile))
@@ -56,6 +58,7 @@ def get_maintenance_to_reconcile() -> QuerySet[Maintenance]:
     return Maintenance.objects.filter(Exists(expecting), cancelled_at=None, ends_at__range=(Now() - MAX_END_AGE, Now()))
 
 
+@periodic_task("notify past maintenance recipients", interval_seconds=30, due=[get_maintenance_to_reconcile])
 def notify_past_recipients() -> int:
     """Queue notices for maintenance that has reached its end time. Return the number queued."""
     return sum(process_each(get_maintenance_to_reconcile().values_list("pk", flat=True), _reconcile))

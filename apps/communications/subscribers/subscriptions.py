@@ -25,6 +25,7 @@ from apps.communications.outbox.outbox import enqueue
 from apps.communications.subscribers import email_texts
 from apps.communications.subscribers.email_texts import get_subscription_url, parse_subscription_token
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
@@ -208,6 +209,7 @@ def describe_topic(subscription: Subscription) -> str:
     return "all components"
 
 
+@periodic_task("delete unconfirmed subscribers", interval_seconds=600)
 def delete_expired() -> int:
     """Delete expired unconfirmed subscriptions and those for long-resolved incidents. Return the rows deleted."""
     now = timezone.now()

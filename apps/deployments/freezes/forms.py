@@ -8,7 +8,7 @@ from django import forms
 from django.utils import timezone
 
 from apps.core.local_times import LocalDateTimeField
-from apps.core.time_zones import SELECTABLE_ZONES
+from apps.core.time_zones import list_selectable_zones
 from apps.deployments.freeze_schedule import REPEAT_INTERVALS, ScheduleInput, is_valid_zone
 
 REPEAT_CHOICES = [("", "Does not repeat"), *((name, name.capitalize()) for name in REPEAT_INTERVALS)]
@@ -28,7 +28,7 @@ class FreezeScheduleForm(forms.Form):
     def __init__(self, *args: Any, default_zone: str, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.default_zone = default_zone
-        zones = sorted({"UTC", default_zone, *SELECTABLE_ZONES})
+        zones = sorted({"UTC", default_zone, *list_selectable_zones()})
         self.fields["time_zone"].widget = forms.Select(choices=[(zone, zone) for zone in zones])
         self.fields["time_zone"].initial = default_zone
 

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch, process_each
 from apps.deployments.models import Environment
 from apps.deployments.production import poll_schedule
@@ -55,6 +56,7 @@ def get_due_environments() -> QuerySet[Environment]:
     return poll_schedule.get_due(DUE_FIELD)
 
 
+@periodic_task("poll hosting providers", interval_seconds=2, due=[get_due_environments])
 def poll_due() -> int:
     """Poll the hosting provider of every environment that is due, and return the number of environments.
 

@@ -15,6 +15,7 @@ from django.db import connection, transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Left, Lower
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Release
 from apps.deployments.releases.grouping import DeploymentIdentity, get_release_fields, group_by_release
@@ -41,6 +42,7 @@ def get_unlinked_deployments() -> QuerySet[Deployment]:
     return Deployment.objects.filter(is_linked=False)
 
 
+@periodic_task("link deployments to releases", interval_seconds=5, due=[get_unlinked_deployments])
 def link_pending_deployments() -> None:
     """Periodic task: assign deployments to their releases where that did not happen when they were saved."""
     service_rows = get_unlinked_deployments().values_list("organisation_id", "service_id").distinct()

@@ -16,6 +16,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.image_models import MAX_MISSING_AGE, MAX_RESULT_AGE, ImageReport, ImageState, RegistryImage
 from apps.deployments.models import Deployment, Environment
@@ -119,6 +120,7 @@ def get_due_deployments() -> QuerySet[Deployment]:
     return Deployment.objects.filter(next_image_check_at__lte=Now(), environment__archived_at=None)
 
 
+@periodic_task("check images", interval_seconds=5, due=[get_due_deployments])
 def check_due_images() -> int:
     """Check the images of a batch of due deployments, and return the number of environments processed.
 

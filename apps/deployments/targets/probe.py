@@ -10,6 +10,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import poll_schedule
@@ -44,6 +45,7 @@ def get_due_environments() -> QuerySet[Environment]:
     return poll_schedule.get_due(DUE_FIELD)
 
 
+@periodic_task("probe rollback targets", interval_seconds=15, due=[get_due_environments])
 def probe_due_environments() -> int:
     """Probe the environments that are due and return the count. Concurrent workers share the work."""
     probed_count = 0

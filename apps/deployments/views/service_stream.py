@@ -59,6 +59,7 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.subject_kind in SUBJECT_KINDS
 
 
+@stream.live_topic(TOPIC, concerns=is_relevant_event, needs_refresh=lambda key: True)
 def render_fragments(key: str, audience: str) -> str:
     """Render the partials of the service whose id is `key`.
 

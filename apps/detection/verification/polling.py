@@ -18,6 +18,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each, run_phases
 from apps.deployments.models import Deployment
 from apps.deployments.production import host_polling
@@ -60,11 +61,18 @@ def get_due_readings(now: datetime | None = None) -> QuerySet[ReleaseObservation
     return ReleaseObservation.objects.filter(finished_at=None, next_metrics_at__lte=now or Now())
 
 
+@periodic_task(
+    "verify releases",
+    interval_seconds=POLL_SECONDS,
+    due=[get_queued_deployments, get_due_checks],
+    max_skip_seconds=None,
+)
 def check_due_releases() -> int:
     """Advance the observations that are due, start those that are queued, and return their number."""
     return sum(run_phases(_advance_due, _start_queued))
 
 
+@periodic_task("read release metrics", interval_seconds=POLL_SECONDS, due=[get_due_readings], max_skip_seconds=None)
 def read_due_metrics() -> int:
     """Fetch and store monitoring metrics for the releases that are due. Return how many releases were updated."""
     now = database_now()

@@ -12,6 +12,7 @@ from apps.accounts.visibility import FULL_VISIBILITY
 from apps.checks import error_rate
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.deployments.production.live_history import has_same_artefact
@@ -45,6 +46,7 @@ def get_running_drills() -> QuerySet[Drill]:
     return Drill.objects.filter(state=DrillState.UNDER_WAY, schedule__isnull=False)
 
 
+@periodic_task("follow unattended drills", interval_seconds=3, due=[get_running_drills], max_skip_seconds=None)
 def follow_running_drills() -> int:
     """Act on the state of each drill's run. Return the number of drills that ended. Idempotent."""
     return sum(process_each(get_running_drills(), _follow))

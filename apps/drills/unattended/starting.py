@@ -17,6 +17,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment
 from apps.deployments.production import host_polling
@@ -48,6 +49,7 @@ def get_due_schedules() -> QuerySet[DrillSchedule]:
     return due.exclude(is_verifying | is_unapproved, next_run_at__gt=Now() - MAX_WAIT)
 
 
+@periodic_task("start unattended drills", interval_seconds=10, due=[get_due_schedules], max_skip_seconds=None)
 def start_due_drills() -> int:
     """Start or skip each due drill, and return how many. Reads from providers."""
     return sum(process_each(get_due_schedules().select_related("environment__service"), _start))

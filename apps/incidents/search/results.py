@@ -10,7 +10,7 @@ from django.utils.text import Truncator
 
 from apps.accounts.actors import Principal
 from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import SearchResult
+from apps.accounts.search.registry import ResultKind, SearchResult, search_source
 from apps.core.pickers.normalisation import normalise_name
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
@@ -27,6 +27,7 @@ STEM_LENGTH = 4  # approximates a stem, only to position an excerpt
 ARRAY_TEMPLATE = "ARRAY[%(expressions)s]"
 
 
+@search_source(ResultKind.INCIDENT, has_suggestions=True)
 def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
     """Find incidents by number, then by title, then by any text, each newest first. Without a query, active ones."""
     incidents = Incident.objects.visible_to(viewer).unmerged()

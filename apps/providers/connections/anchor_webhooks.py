@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
+from apps.core.periodic_tasks import periodic_task
 from apps.timeline.anchors import webhooks
+from apps.timeline.anchors.writer import TICK_SECONDS
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
 LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, truncate=True)
 
 
+@periodic_task("deliver anchor webhooks", interval_seconds=TICK_SECONDS)
 def deliver_anchors() -> int:
     """Send each webhook its pending anchors and return the number accepted."""
     return webhooks.deliver_pending(_post_anchor)

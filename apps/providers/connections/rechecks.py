@@ -8,6 +8,7 @@ from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 from django.utils import timezone
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers.connections import checking, credentials
 from apps.providers.models import RUNNER_OFFLINE_AFTER, Connection
@@ -37,6 +38,7 @@ def get_due_connections() -> QuerySet[Connection]:
     return Connection.objects.filter(is_due, is_reachable, removed_at=None)
 
 
+@periodic_task("recheck failed connections", interval_seconds=15, due=[get_due_connections])
 def recheck_due_connections() -> int:
     """Check the connections that are due, and return their number."""
     return sum(process_each(get_due_connections().order_by("checked_at"), _recheck))

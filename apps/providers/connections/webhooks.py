@@ -26,6 +26,7 @@ from django.urls import reverse
 
 from apps.accounts import attempt_counter, rest_api
 from apps.accounts.rest_api import RateLimitError
+from apps.core.discovery import discover
 from apps.core.ids import new_id
 from apps.providers import events, registry
 from apps.providers.connections import credentials, rejections
@@ -281,6 +282,7 @@ def _apply_delivery(
         event=event,
         delivery=delivery_id,
     )
+    discover("hooks")  # connects the receivers
     receiver_results = hook_received.send(
         Connection, connection=connection, delivery=delivery_id, event=event, payload=payload
     )

@@ -9,6 +9,7 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers import events
 from apps.providers.models import JobState, RunnerJob
@@ -39,6 +40,7 @@ def get_abandoned_jobs() -> QuerySet[RunnerJob]:
     return RunnerJob.objects.filter(is_abandoned_write_job | is_abandoned_read_job, collected_at=None)
 
 
+@periodic_task("close abandoned runner jobs", interval_seconds=5, due=[get_abandoned_jobs])
 def close_abandoned_jobs() -> int:
     """Finish what dead workers have left, and return the number of jobs. Safe to run concurrently."""
     return sum(process_each(get_abandoned_jobs().values_list("pk", flat=True), _close_abandoned_job))

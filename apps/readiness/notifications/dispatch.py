@@ -17,6 +17,7 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.outbox.outbox import enqueue
 from apps.core.clock import database_now
 from apps.core.ids import new_id
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.providers.models import Connection
@@ -49,6 +50,12 @@ def get_archived_problems() -> QuerySet[Problem]:
     return Problem.objects.exclude(environment__archived_at=None)
 
 
+@periodic_task(
+    "notify of readiness changes",
+    interval_seconds=10,
+    due=[get_due_problems, get_archived_problems],
+    max_skip_seconds=None,
+)
 def notify_of_changes() -> int:
     """Queue the notifications that are due, and return the number of problems handled."""
     organisation_ids = set(get_due_problems().values_list("organisation_id", flat=True))

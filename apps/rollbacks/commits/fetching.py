@@ -12,11 +12,17 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_queue, run_phases
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.registry import get_provider
-from apps.rollbacks.commits.queue import get_repository_links, queue_comparisons
+from apps.rollbacks.commits.queue import (
+    get_environments_without_comparison,
+    get_proposals_without_comparison,
+    get_repository_links,
+    queue_comparisons,
+)
 from apps.rollbacks.models import Comparison
 from apps.rollbacks.states import ComparisonStatus
 from rollback_portal.sdk.capabilities.commits import (
@@ -39,6 +45,11 @@ def get_due_comparisons() -> QuerySet[Comparison]:
     return Comparison.objects.filter(next_attempt_at__lte=Now())
 
 
+@periodic_task(
+    "fetch commit comparisons",
+    interval_seconds=2,
+    due=[get_due_comparisons, get_proposals_without_comparison, get_environments_without_comparison],
+)
 def fetch_due() -> int:
     """Queue the missing comparisons, fetch those that are due, and return how many were attempted."""
     run_phases(queue_comparisons)

@@ -10,6 +10,7 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from apps.accounts import attempt_counter
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
@@ -29,6 +30,7 @@ MIN_POLL_INTERVAL = timedelta(seconds=25)  # just below one worker's task interv
 RELATED = ("plan", "incident", "environment", "target", "service", "organisation")
 
 
+@periodic_task("detect drift after runs", interval_seconds=30)
 def check_finished_runs() -> int:
     """Check every run that ended in the last ten minutes, unless another worker has just checked it.
 

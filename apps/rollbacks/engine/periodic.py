@@ -7,6 +7,7 @@ only on a negative result: if the check fails or is late, the task runs.
 from __future__ import annotations
 
 import logging
+import math
 import random
 import threading
 import time
@@ -21,7 +22,6 @@ from apps.rollbacks.engine.due_query import DueQuery
 
 logger = logging.getLogger(__name__)
 
-MAX_SKIP_SECONDS = 60.0  # a task runs this often even if its due conditions never match
 MAX_CHECK_DELAY_SECONDS = 1.0
 MAX_RETRY_DELAY_SECONDS = 60.0  # after a failure, an infrequent task does not wait for its next interval
 
@@ -59,7 +59,7 @@ class TaskRunner:
 
     def _run_when_due(self) -> None:
         """Call the task whenever the DueCheck thread finds that it may have work, or fails to answer in time."""
-        next_idle_run_at = _get_next_idle_run_time()
+        next_idle_run_at = self._get_next_idle_run_time()
         while not self.stopping.is_set():
             # DueCheck stores its result in `self.is_due`, then sets the `checked` event.
             check_arrived = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
@@ -67,14 +67,21 @@ class TaskRunner:
                 return
             has_failures = bool(self.task.tracker.failures)
             may_have_work = self.is_due or has_failures or not check_arrived
-            # As a safety net, some tasks also run about once a minute when they do not appear to be due.
-            needs_idle_run = self.task.runs_when_idle and time.monotonic() >= next_idle_run_at
+            # As a safety net, most tasks also run occasionally when they do not appear to be due.
+            needs_idle_run = time.monotonic() >= next_idle_run_at
             if may_have_work or needs_idle_run:
                 did_work = self._call()
                 if did_work and not may_have_work:
                     logger.warning("Periodic task “%s” found work that its due conditions missed.", self.task.name)
-                next_idle_run_at = _get_next_idle_run_time()
+                next_idle_run_at = self._get_next_idle_run_time()
             self.checked.clear()
+
+    def _get_next_idle_run_time(self) -> float:
+        """Return when the task must run again at the latest. Jitter keeps tasks from all connecting at once."""
+        if self.task.max_skip_seconds is None:
+            return math.inf
+        jitter = random.uniform(0.75, 1.0)  # noqa: S311 # nosec B311 # spreads load, protects nothing
+        return time.monotonic() + self.task.max_skip_seconds * jitter
 
     def _call(self) -> object:
         """Call the task once and return its result, which is truthy if it did work. Errors are logged, not raised."""
@@ -146,9 +153,3 @@ def _run_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
         for check in checks:
             for runner in check.runners:
                 runner.checked.set()  # wake the waiting runner, so that it notices the shutdown
-
-
-def _get_next_idle_run_time() -> float:
-    """Return when a task must run again at the latest. Jitter keeps the tasks from all needing a connection at once."""
-    jitter = random.uniform(0.75, 1.0)  # noqa: S311 # nosec B311 # spreads load, protects nothing
-    return time.monotonic() + MAX_SKIP_SECONDS * jitter

@@ -16,6 +16,7 @@ from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks import events, paused_runs, wake
 from apps.rollbacks.effects import format_ranges, summarise_effects
@@ -111,6 +112,7 @@ def get_withdrawn_steps() -> QuerySet[Step]:
     )
 
 
+@periodic_task("fail steps with withdrawn approvals", interval_seconds=3, due=[get_withdrawn_steps])
 def stop_withdrawn_steps() -> int:
     """Stop runs whose step approval request was closed from outside the run. Idempotent; returns the count."""
     return len(process_each(get_withdrawn_steps().select_related("approval_request"), _stop_withdrawn_step))

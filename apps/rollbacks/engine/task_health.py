@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 from apps.rollbacks.models import Worker
 
 
@@ -20,15 +20,22 @@ class FailingTask:
     since: str
 
 
-def build_report() -> list[dict[str, object]]:
-    """Return this process's failing tasks as JSON."""
-    report = []
-    for task in PERIODIC_TASKS:
+def build_report() -> dict[str, object]:
+    """Return this process's tasks and their failures, as keys of a worker's `details`."""
+    tasks = list_periodic_tasks()
+    failing_tasks = []
+    for task in tasks:
         if failures := task.tracker.list_persistent():
             oldest = failures[0]  # a failure of the whole task comes before those of single items
             since = f"{oldest.since:%Y-%m-%d %H:%M} UTC"
-            report.append(asdict(FailingTask(task.name, len(failures), oldest.item, oldest.error_type, since)))
-    return report
+            failing_tasks.append(asdict(FailingTask(task.name, len(failures), oldest.item, oldest.error_type, since)))
+    return {"tasks": [task.name for task in tasks], "failing_tasks": failing_tasks}
+
+
+def count_failures(workers: Sequence[Worker]) -> dict[str, float]:
+    """Return the number of failing items for every task that the workers run, including those without any."""
+    counts: dict[str, float] = {name: 0 for worker in workers for name in worker.details.get("tasks", [])}
+    return counts | {task.name: task.failure_count for task in list_failing_tasks(workers)}
 
 
 def list_failing_tasks(workers: Iterable[Worker]) -> list[FailingTask]:

@@ -24,7 +24,7 @@ from django.db.models.functions import Now
 
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 from apps.rollbacks.engine import known_keys, loop, periodic, restore_guard, shared_settings, task_health
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.engine.self_test import SelfTestScheduler
@@ -60,7 +60,7 @@ def write_heartbeat() -> None:
     fields = {
         "heartbeat_at": now,
         "schema_epoch": SCHEMA_EPOCH,
-        "details": {"settings": shared_settings.get_fingerprints(), "failing_tasks": task_health.build_report()},
+        "details": {"settings": shared_settings.get_fingerprints(), **task_health.build_report()},
     }
     Worker.objects.update_or_create(
         owner=lease.get_owner_id(), defaults=fields, create_defaults={"started_at": now, **fields}
@@ -95,7 +95,7 @@ class Poller:
         self.polled_at = time.monotonic()  # read by the watchdog
         self.self_test = SelfTestScheduler(self.executor)
         self.loop_threads = [threading.Thread(target=self._poll_loop, name="poll", daemon=True)]
-        self.loop_threads += periodic.build_threads(PERIODIC_TASKS, self.stopping)
+        self.loop_threads += periodic.build_threads(list_periodic_tasks(), self.stopping)
 
     def start(self) -> None:
         connection_created.connect(self.connection_guard.verify)

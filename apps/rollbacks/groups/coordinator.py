@@ -18,6 +18,7 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.joint_votes import lock_requests
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.rollbacks import environment_queue, events, lifecycle, paused_runs, recovery, step_requests
@@ -48,6 +49,7 @@ class ReservationConflictError(Exception):
     """Another run took an environment while it was being reserved."""
 
 
+@periodic_task("coordinate rollback groups", interval_seconds=2, due=[RollbackGroup.objects.unfinished])
 def coordinate_unfinished() -> int:
     """Advance every unfinished group and return how many had something to do."""
     return sum(process_each(RollbackGroup.objects.unfinished().values_list("pk", flat=True), coordinate))

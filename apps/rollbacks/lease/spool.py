@@ -9,6 +9,7 @@ from uuid import UUID
 
 from django.conf import settings
 
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks.models import Attempt, AttemptEvidence
 
@@ -31,6 +32,7 @@ def save_result(attempt_id: UUID, attempt_result: dict[str, object]) -> Path:
     return path
 
 
+@periodic_task("import spooled outcomes", interval_seconds=5)
 def import_results() -> int:
     """Store each spooled result as attempt evidence and delete its file. Return the count."""
     return sum(process_each(sorted(get_spool_dir().glob("*.json")), _import_result))

@@ -20,6 +20,7 @@ from apps.approvals.rules.removed_approvers import explain_self_approval_cooldow
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMPACTS
 from apps.approvals.states import ApprovalState
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
@@ -353,6 +354,7 @@ def get_awaiting_approval() -> QuerySet[Rollback]:
     return Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, approval_request__state=ApprovalState.OPEN)
 
 
+@periodic_task("withdraw outdated approval requests", interval_seconds=3, due=[get_awaiting_approval])
 def withdraw_outdated() -> int:
     """Withdraw open approval requests outdated by an incident's reassessment. Idempotent; returns the count."""
     rollbacks = get_awaiting_approval().select_related(

@@ -1,7 +1,7 @@
 """Runs follow-up checks after a run, in the stages that its plan defines.
 
 A failure is reported immediately. A check that is unreadable at the end of a stage counts as unknown, not as passed.
-Any worker can run them: `run_due_checks` is a periodic task (see `apps.py`).
+Any worker can run them: `run_due_checks` is a periodic task.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.playbooks.library import get_definition
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
@@ -77,6 +78,7 @@ def get_due_stages() -> QuerySet[FollowUpStage]:
     return FollowUpStage.objects.filter(state__in=[StageState.WAITING, StageState.ASKING], wake_at__lte=Now())
 
 
+@periodic_task("run follow-up checks", interval_seconds=5, due=[get_due_stages])
 def run_due_checks() -> int:
     """Run the checks of all due stages and return the number of stages. Safe to run concurrently."""
     stage_ids = get_due_stages().order_by("wake_at").values_list("pk", flat=True)

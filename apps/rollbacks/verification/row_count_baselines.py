@@ -18,6 +18,7 @@ from uuid import UUID
 from django.db import connection, transaction
 
 from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.placeholders import iter_nested_names
@@ -75,6 +76,7 @@ class CountClaim(NamedTuple):
     call: ActionCall
 
 
+@periodic_task("count production rows", interval_seconds=60)
 def run_due_counts() -> int:
     """Count the table rows in production databases that are due for it. Return the number of queries attempted.
 

@@ -8,7 +8,9 @@ from django import forms
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import with_search_url
+from apps.accounts.permission_codes import PROPOSE
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.registry import picker_factory, with_search_url
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Choice, StaticPicker
@@ -34,6 +36,7 @@ class PlaybookForm(forms.Form):
         return find_option(playbooks, slug)
 
 
+@picker_factory("fitting-playbooks", permission_check=lambda person: may_in_any_scope(person, PROPOSE))
 def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
     """Return the search picker's choices. `picker_key` is "<environment ID>/<kind>". Raises `NotFoundError`."""
     environment_id, _, kind = picker_key.partition("/")

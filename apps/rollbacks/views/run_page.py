@@ -300,6 +300,7 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.incident_id is not None and _get_incident_id(key) == str(event.incident_id)
 
 
+@stream.live_topic("rollback", concerns=is_relevant_event)
 def render_fragments(key: str, audience: str) -> str:
     """Render the partials of the rollback whose ID is `key`, for the viewers who share the visibility `audience`."""
     # Read the latest event's sequence number first, so that the content includes every event up to that cursor.

@@ -16,6 +16,7 @@ from django.db.models import Model
 from django.utils import timezone
 
 from apps.core.clock import format_timestamp, is_recent
+from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.timeline.anchors import lines, signatures
 from apps.timeline.anchors.files import replace_json, try_lock
@@ -84,6 +85,7 @@ def verify_all() -> VerificationReport:
     return report
 
 
+@periodic_task("verify the audit log", interval_seconds=600)
 def run_if_due() -> VerificationReport | None:
     """Verify everything once a day, in whichever worker takes the lock. Return None if not due or locked."""
     settings.ANCHOR_FOLDER.mkdir(parents=True, exist_ok=True)

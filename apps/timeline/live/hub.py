@@ -24,6 +24,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections
 
 from apps.core.database_errors import log_database_error
+from apps.core.discovery import Registry
 from apps.timeline.live.fragment import Fragment, PartDigests
 from apps.timeline.live.topics import (
     EVENT_PAGE_SIZE,
@@ -47,15 +48,21 @@ CREDENTIAL_CHECK_SECONDS = 2.0
 # Event kind prefixes that trigger a new permission check for every viewer.
 ACCESS_EVENT_PREFIXES = ("person.", "role.", "token.", "link.", "grant.", "group.")
 
-_credential_validators: dict[str, Callable[[set[str]], set[str]]] = {}
+CredentialValidator = Callable[[set[str]], set[str]]
+_credential_validators: Registry[str, CredentialValidator] = Registry("pages")
 
 
-def register_credential_validator(kind: str, filter_valid: Callable[[set[str]], set[str]]) -> None:
-    """Register the function that returns which credentials of `kind` (session, token, link) are still valid.
+def credential_validator(kind: str) -> Callable[[CredentialValidator], CredentialValidator]:
+    """Declare the function that returns which credentials of `kind` (session, token, link) are still valid.
 
-    It receives the keys of all viewers in the process, so that one query checks them. Call from an app's `ready()`.
+    It receives the keys of all viewers in the process, so that one query checks them.
     """
-    _credential_validators[kind] = filter_valid
+
+    def register(filter_valid: CredentialValidator) -> CredentialValidator:
+        _credential_validators.register(kind, filter_valid)
+        return filter_valid
+
+    return register
 
 
 def require_credential_validator(kind: str) -> None:

@@ -1,6 +1,6 @@
 """Server-sent event responses fed by the hub: HTML fragments for pages and single events for API clients.
 
-Topics are rendered by the renderers that apps register in ready(). Only this module may build a streaming response.
+Topics are rendered by the functions that apps mark with `live_topic`. Only this module may build a streaming response.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from django.http.response import HttpResponseBase
 from apps.timeline.live.hub import (
     StreamCredential,
     Viewer,
+    credential_validator,
     get_hub,
-    register_credential_validator,
     require_credential_validator,
 )
-from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, get_latest_seq, register_topic
+from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, event_feed, get_latest_seq, live_topic
 from apps.timeline.models import Event
 
 __all__ = [
@@ -34,11 +34,12 @@ __all__ = [
     "build_event_stream",
     "build_fragment_stream",
     "build_unbuffered_response",
+    "credential_validator",
+    "event_feed",
     "format_frame",
     "get_latest_seq",
     "get_resume_seq",
-    "register_credential_validator",
-    "register_topic",
+    "live_topic",
 ]
 
 HEARTBEAT_SECONDS = 4.0

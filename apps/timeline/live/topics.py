@@ -6,10 +6,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
+from apps.core.discovery import Registry
 from apps.timeline.live.fragment import Fragment
 from apps.timeline.models import Event
 
 EVENT_PAGE_SIZE = 500
+EventFilter = Callable[[Event, str], bool]
+RenderFunction = Callable[[str, str], str]
+EventSerializer = Callable[[Event], str]
 
 
 @dataclass(frozen=True)
@@ -26,33 +30,45 @@ class Topic:
 class Renderer:
     """An app's callbacks for deciding whether an event concerns its topic and for rendering it."""
 
-    concerns: Callable[[Event, str], bool]
-    render: Callable[[str, str], str] | None = None
-    serialize_event: Callable[[Event], str] | None = None
+    concerns: EventFilter
+    render: RenderFunction | None = None
+    serialize_event: EventSerializer | None = None
     needs_refresh: Callable[[str], bool] | None = None
     render_changes: Callable[[str, str, Sequence[Event]], str] | None = None
 
 
-RENDERERS: dict[str, Renderer] = {}
+RENDERERS: Registry[str, Renderer] = Registry("pages")
 
 
-def register_topic(
+def live_topic(
     name: str,
     *,
-    concerns: Callable[[Event, str], bool],
-    render: Callable[[str, str], str] | None = None,
-    serialize_event: Callable[[Event], str] | None = None,
+    concerns: EventFilter,
     needs_refresh: Callable[[str], bool] | None = None,
     render_changes: Callable[[str, str, Sequence[Event]], str] | None = None,
-) -> None:
-    """Register a kind of live-updating content. `key` identifies the object shown, such as an incident.
+) -> Callable[[RenderFunction], RenderFunction]:
+    """Declare live-updating HTML, which the decorated `render(key, audience)` returns. `key` identifies the object.
 
     - `concerns(event, key)` returns whether an event affects that object.
-    - `render(key, audience)` returns its HTML. Alternatively, `serialize_event(event)` streams each event as it is.
     - While `needs_refresh(key)` is true, the HTML is re-rendered every 30 seconds, even without events.
     - `render_changes(key, audience, events)` renders only the affected parts, where a full rendering is expensive.
     """
-    RENDERERS[name] = Renderer(concerns, render, serialize_event, needs_refresh, render_changes)
+
+    def register(render: RenderFunction) -> RenderFunction:
+        RENDERERS.register(name, Renderer(concerns, render, needs_refresh=needs_refresh, render_changes=render_changes))
+        return render
+
+    return register
+
+
+def event_feed(name: str, *, concerns: EventFilter) -> Callable[[EventSerializer], EventSerializer]:
+    """Declare a topic that streams each event for which `concerns(event, key)` is true, in the decorated format."""
+
+    def register(serialize_event: EventSerializer) -> EventSerializer:
+        RENDERERS.register(name, Renderer(concerns, serialize_event=serialize_event))
+        return serialize_event
+
+    return register
 
 
 def get_latest_seq(organisation_id: UUID) -> int:

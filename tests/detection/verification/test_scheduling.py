@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 from django.utils import timezone
 
-from apps.core.periodic_tasks import PERIODIC_TASKS, PeriodicTask
+from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.deployments.models import Deployment
 from apps.detection.verification import observations, polling, sampling
 from apps.detection.verification.models import ReleaseObservation, VerificationSample
@@ -18,14 +18,14 @@ from apps.timeline.models import Event
 from rollback_portal.retention import RETENTION_RULES
 from tests.detection.verification.conftest import Team
 
-TASKS = [task for task in PERIODIC_TASKS if task.function.__module__ == polling.__name__]
+TASKS = [task for task in list_periodic_tasks() if task.function.__module__ == polling.__name__]
 
 
 def check_due():
     return DueQuery([task.due_conditions for task in TASKS]).execute()
 
 
-def test_idle_portal_gets_no_extra_statement_call_or_request(team, monkeypatch):
+def test_idle_portal_gets_no_extra_statement_call_or_request(team):
     release = team.deploy("v1")
     assert any(check_due())
     team.run(release)
@@ -34,17 +34,16 @@ def test_idle_portal_gets_no_extra_statement_call_or_request(team, monkeypatch):
     assert team.site.request_count == request_count
     assert check_due() == (False, False)
     # Tasks with the same interval share one statement for their due conditions.
-    intervals = {task.interval_seconds for task in PERIODIC_TASKS if task.due_conditions and task not in TASKS}
+    intervals = {task.interval_seconds for task in list_periodic_tasks() if task.due_conditions and task not in TASKS}
     assert {task.interval_seconds for task in TASKS} <= intervals
 
-    monkeypatch.setattr(periodic, "MAX_SKIP_SECONDS", 0)
-    assert [count_idle_calls(task.runs_when_idle) for task in TASKS] == [0, 0]
-    assert count_idle_calls(runs_when_idle=True) > 0
+    assert [count_idle_calls(task.max_skip_seconds) for task in TASKS] == [0, 0]
+    assert count_idle_calls(max_skip_seconds=0) > 0
 
 
-def count_idle_calls(runs_when_idle):
+def count_idle_calls(max_skip_seconds):
     calls = []
-    task = PeriodicTask("job", 1, lambda: calls.append(1), (polling.get_due_checks,), runs_when_idle)
+    task = PeriodicTask("job", 1, lambda: calls.append(1), (polling.get_due_checks,), max_skip_seconds)
     runner = periodic.TaskRunner(task, threading.Event())
     remaining_checks = [False] * 5
 

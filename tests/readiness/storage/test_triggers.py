@@ -4,7 +4,7 @@ import pytest
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.core.periodic_tasks import PERIODIC_TASKS
+from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments import archiving, renaming
 from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.lifecycle import change_environment
@@ -95,7 +95,7 @@ def test_long_backlog_of_events_rechecks_the_organisation(team, monkeypatch):
 
 def test_nothing_is_due_while_nothing_changes(team):
     modules = {module.__name__ for module in (change_events, polled_inputs, rechecks, scheduler)}
-    tasks = [task for task in PERIODIC_TASKS if task.function.__module__ in modules]
+    tasks = [task for task in list_periodic_tasks() if task.function.__module__ in modules]
     due_query = DueQuery([task.due_conditions for task in tasks])
     assert due_query.execute() == (False,) * len(modules)
     advance_time(minutes=1)

@@ -17,13 +17,13 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.core.periodic_tasks import PERIODIC_TASKS, PeriodicTask
+from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.rollbacks.engine import loop, periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from tests.accounts.factories import OrganisationFactory
 from tests.faults.scenario_helpers import CHAT_STEP, build_playbook
 
-CONDITIONAL_TASKS = [task for task in PERIODIC_TASKS if task.due_conditions]
+CONDITIONAL_TASKS = [task for task in list_periodic_tasks() if task.due_conditions]
 INTERVAL_SECONDS, TIMEOUT_SECONDS = 0.01, 20
 # The hosting connection only orders the readiness checks that are due.
 # Escalation levels matter only while their approval request is open, which is the task's condition.
@@ -97,11 +97,10 @@ def test_task_runs_only_once_it_is_due_and_a_slow_task_delays_no_other() -> None
 
 @pytest.mark.parametrize(("work_count", "expected_levels"), [(0, []), (1, [logging.WARNING])])
 def test_task_that_is_never_due_still_runs_and_missed_work_is_logged(
-    work_count: int, expected_levels: list[int], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    work_count: int, expected_levels: list[int], caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(periodic, "MAX_SKIP_SECONDS", 0)
     stopping = threading.Event()
-    task = PeriodicTask("job", 1, lambda: stopping.set() or work_count, (get_late_organisations,))
+    task = PeriodicTask("job", 1, lambda: stopping.set() or work_count, (get_late_organisations,), max_skip_seconds=0)
     runner = periodic.TaskRunner(task, stopping)
     runner.report_check(is_due=False)
 

@@ -38,7 +38,7 @@ def test_poller_survives_unexpected_error(scenario: Any, monkeypatch: pytest.Mon
         heartbeat_sent.set()
 
     monkeypatch.setattr(worker, "write_heartbeat", beat)
-    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
+    monkeypatch.setattr(worker, "list_periodic_tasks", list)
     poll = worker.Poller()
     poll.start()
     try:

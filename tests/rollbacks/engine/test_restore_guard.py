@@ -101,7 +101,7 @@ def test_cluster_change_is_detected_without_anchors(scenario: Any) -> None:
 
 def test_unreadable_anchors_do_not_block_rollbacks(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
+    monkeypatch.setattr(worker, "list_periodic_tasks", list)
     poll = worker.Poller()
     with unreadable_anchors():
         poll.start()

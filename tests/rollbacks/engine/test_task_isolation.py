@@ -176,7 +176,7 @@ def read_health():
 def test_doctor_and_metrics_report_a_task_until_it_recovers(function, level, monkeypatch):
     numbers = [0]
     task = PeriodicTask("job", 3600, lambda: function(numbers))
-    monkeypatch.setattr(task_health, "PERIODIC_TASKS", [task])
+    monkeypatch.setattr(task_health, "list_periodic_tasks", lambda: [task])
     runner = periodic.TaskRunner(task, threading.Event())
 
     for _ in range(MIN_PERSISTENT_FAILURES):

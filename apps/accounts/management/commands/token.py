@@ -7,7 +7,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from apps.accounts.access import tokens
 from apps.accounts.management.errors import as_command_error, get_organisation
 from apps.accounts.models import Person
-from apps.accounts.rest_api.tokens import SCOPES
+from apps.accounts.token_format import SCOPES
 from apps.timeline.audit_log import SYSTEM
 
 

@@ -73,6 +73,7 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.subject_kind in PRODUCTION_SUBJECT_KINDS or run_page.is_relevant_event(event, key)
 
 
+@stream.live_topic(TOPIC, concerns=is_relevant_event)
 def render_fragments(key: str, audience: str) -> str:
     """Render the page's partials for the stream and for polling."""
     organisation_id, group_id = Rollback.objects.values_list("organisation_id", "group_id").get(pk=key)

@@ -1,0 +1,18 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.accounts import lifecycle, mfa_policy, provisioning
+from apps.accounts.dual_control import register_change_handler
+from apps.accounts.people import duplicate_accounts, invite_links
+from apps.accounts.roles import changes, directory_groups
+
+# Dual control: handlers that apply a change after a second person has approved it.
+register_change_handler(mfa_policy.DISABLE_ACTION, mfa_policy.apply_approved_disable)
+register_change_handler("role.give", lifecycle.apply_approved_roles)
+register_change_handler("person.reactivate", lifecycle.apply_approved_reactivation)
+register_change_handler("person.apart", duplicate_accounts.apply_approved_distinction)
+register_change_handler(invite_links.COPY_ACTION, invite_links.apply_approved_copy)
+register_change_handler("role.change", changes.apply_approved_change)
+register_change_handler("role.grant", changes.apply_approved_grant)
+register_change_handler("role.substitutes", changes.apply_approved_substitutes)
+register_change_handler("group.map", directory_groups.apply_approved_mapping)
+register_change_handler(provisioning.ACTION, provisioning.apply_approved_change)

@@ -1,0 +1,38 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.accounts.dual_control import ApprovalBackend, register_approval_backend, register_change_handler
+from apps.accounts.roles.staffing import register_role_requirements
+from apps.accounts.sessions import register_credential_revoker
+from apps.approvals import control_changes, outdated_requests, rule_lifecycle
+from apps.approvals.break_glass import lifecycle as break_glass
+from apps.approvals.requests import lapsed_votes
+from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.approvals.rules import needed_roles, procedures, standard_rules
+from apps.timeline.audit_log import event_recorded
+
+# Event handlers, run after commit: create a new organisation's default approval rules, and withdraw the votes
+# of people who may no longer vote.
+event_recorded.connect(standard_rules.on_event_recorded, dispatch_uid="approvals.standard_rules")
+event_recorded.connect(lapsed_votes.on_event_recorded, dispatch_uid="approvals.lapsed_votes")
+
+register_credential_revoker(outdated_requests.void_unverified_requests)
+
+# Report the roles that approvals need, so that pages can list those that cannot be filled.
+register_role_requirements(needed_roles.iter_requirements)
+
+# Dual control: how a second approval is requested, and the handlers that run once it is granted.
+register_approval_backend(
+    ApprovalBackend(
+        control_changes.request_second_approval,
+        control_changes.list_pending_changes,
+        control_changes.withdraw_pending_changes,
+        procedures.get_reviewer_roles,
+    )
+)
+register_decision_handlers(
+    control_changes.REQUEST_KIND, granted=control_changes.apply_approved_change, facts=control_changes.get_facts
+)
+register_change_handler("rule.make", rule_lifecycle.apply_approved_creation)
+register_change_handler("rule.change", rule_lifecycle.apply_approved_change)
+register_change_handler("rule.retire", rule_lifecycle.apply_approved_retirement)
+register_change_handler("break_glass.allow", break_glass.apply_approved_enable)

@@ -1,0 +1,10 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.checklists import commitments, lifecycle
+from apps.incidents.commitments import register_follow_up_source
+from apps.incidents.merging import register_merge_handler
+
+# Supply each incident's commitments to the incident pages.
+register_follow_up_source(commitments.iter_commitments)
+
+register_merge_handler(lifecycle.move_run_checklists)

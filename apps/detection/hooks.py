@@ -1,0 +1,29 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.detection import alerts, merging, pre_approvals, thresholds
+from apps.detection.verification import retries
+from apps.incidents.health import register_measurement_source
+from apps.incidents.merging import register_merge_handler
+from apps.providers.connections.webhooks import hook_received
+from apps.timeline.audit_log import event_recorded
+
+# Approval requests: called when the last vote decides a request, or when it expires.
+register_decision_handlers(
+    pre_approvals.APPROVAL_KIND,
+    granted=pre_approvals.on_granted,
+    rejected=pre_approvals.on_rejected,
+    expired=pre_approvals.on_expired,
+    facts=pre_approvals.list_facts,
+)
+
+# Webhooks: called once per signed delivery, in the delivery's transaction.
+hook_received.connect(alerts.handle_webhook)
+
+register_merge_handler(merging.move_signals)
+
+# Pages: the health of each environment.
+register_measurement_source(thresholds.iter_measurements)
+
+# Release verification.
+event_recorded.connect(retries.on_event_recorded, dispatch_uid="detection.verification_retries")

@@ -1,0 +1,18 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.detection import pre_approvals
+from apps.drills import lifecycle
+from apps.drills.unattended import schedules
+from apps.incidents.merging import register_merge_blocker
+
+# Unattended drills, which are approved in advance and then run on a schedule without an operator.
+register_decision_handlers(
+    schedules.APPROVAL_KIND,
+    granted=pre_approvals.on_granted,
+    rejected=schedules.on_rejected,
+    expired=schedules.on_expired,
+    facts=schedules.list_facts,
+)
+
+register_merge_blocker(lifecycle.get_merge_blocker)

@@ -1,0 +1,10 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.incidents.merging import register_merge_blocker
+from apps.postmortems import lifecycle, tracked_tasks
+from apps.providers.connections.webhooks import hook_received
+
+# Webhooks: called once per signed delivery, in the transaction that stores it.
+hook_received.connect(tracked_tasks.handle_webhook)
+
+register_merge_blocker(lifecycle.get_merge_blocker)

@@ -1,0 +1,13 @@
+"""Anchors the audit log: regularly, and immediately when a run ends. Only this app knows those event kinds."""
+
+from apps.core.periodic_tasks import periodic_task
+from apps.rollbacks import events
+from apps.rollbacks.groups import events as group_events
+from apps.timeline.anchors import writer
+
+URGENT_KINDS = [kind.name for kind in (*events.TERMINAL_EVENTS, *group_events.TERMINAL_EVENTS)]
+
+
+@periodic_task("anchor the audit log", interval_seconds=writer.TICK_SECONDS)
+def anchor_audit_logs() -> int:
+    return writer.write_due_anchors(URGENT_KINDS)
