@@ -52,7 +52,7 @@ class ClockMonitor:
 _monitor = ClockMonitor()
 
 
-@periodic_task("detect clock jumps", interval_seconds=3)
+@periodic_task("detect clock jumps", interval_seconds=JUMP_THRESHOLD.total_seconds())
 def detect_clock_jump() -> None:
     _monitor.check()
 

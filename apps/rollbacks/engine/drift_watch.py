@@ -15,7 +15,7 @@ from apps.core.task_isolation import process_each
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback, RollbackQuerySet
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
 from apps.rollbacks.transitions import record_run_event
@@ -30,19 +30,19 @@ MIN_POLL_INTERVAL = timedelta(seconds=25)  # just below one worker's task interv
 RELATED = ("plan", "incident", "environment", "target", "service", "organisation")
 
 
-@periodic_task("detect drift after runs", interval_seconds=30)
+def get_recently_finished_runs() -> RollbackQuerySet:
+    """Return the runs that have just ended. One that never called a provider has no changes to check."""
+    runs = Rollback.objects.filter(state__in=sorted(FINAL_STATES), finished_at__gt=Now() - WATCH_PERIOD)
+    return runs.filter(first_call_at__isnull=False, environment__archived_at=None)
+
+
+@periodic_task("detect drift after runs", interval_seconds=30, due=[get_recently_finished_runs])
 def check_finished_runs() -> int:
     """Check every run that ended in the last ten minutes, unless another worker has just checked it.
 
     Returns the number of drift events recorded.
     """
-    recently_finished = Rollback.objects.filter(state__in=sorted(FINAL_STATES), finished_at__gt=Now() - WATCH_PERIOD)
-    # A run that never called a provider (`first_call_at`) has no provider changes to check.
-    runs = (
-        recently_finished.filter(first_call_at__isnull=False, environment__archived_at=None)
-        .latest_per_environment()
-        .select_related(*RELATED)
-    )
+    runs = get_recently_finished_runs().latest_per_environment().select_related(*RELATED)
     return sum(process_each(runs, _claim_and_check))
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from uuid import UUID
 
 from django.conf import settings
-from django.db import DatabaseError, connections, transaction
+from django.db import DatabaseError, connections
 from django.db.backends.signals import connection_created
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
@@ -62,10 +62,9 @@ def write_heartbeat() -> None:
         "schema_epoch": SCHEMA_EPOCH,
         "details": {"settings": shared_settings.get_fingerprints(), **task_health.build_report()},
     }
-    Worker.objects.update_or_create(
-        owner=lease.get_owner_id(), defaults=fields, create_defaults={"started_at": now, **fields}
-    )
-    with transaction.atomic():
+    owner = lease.get_owner_id()
+    if not Worker.objects.filter(owner=owner).update(**fields):  # the first heartbeat, or the row was deleted
+        Worker.objects.get_or_create(owner=owner, defaults={"started_at": now, **fields})
         Worker.objects.filter(heartbeat_at__lt=Now() - timedelta(days=1)).delete()
     if settings.WORKER_BEAT_FILE:
         with contextlib.suppress(OSError):  # the health check fails, but runs continue

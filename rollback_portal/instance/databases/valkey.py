@@ -16,6 +16,7 @@ def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[st
         "appendonly": "yes",
         "save": "",  # disables RDB snapshots
         "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
+        "hz": "2",  # housekeeping runs per second; the default of 10 is a seventh of an idle portal's CPU time
         "daemonize": "no",
     }
     options = []
