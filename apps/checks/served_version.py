@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from apps.checks import http
+from apps.checks.redirects import RedirectChain, follow_url
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.versions import is_same_version
@@ -45,10 +46,15 @@ def fetch_version(environment: Environment) -> VersionReading:
     has_version_source = endpoint.get("header") or endpoint.get("json")
     if not url or not has_version_source:
         return VersionReading(None, f"No version endpoint is configured for {environment}.")
-    result = http.probe_url(url, find_probe_route(environment))
-    if result.response is None:
-        return VersionReading(None, result.error)
-    return parse_version(result.response, endpoint)
+    return find_version(follow_url(url, find_probe_route(environment)), endpoint)
+
+
+def find_version(chain: RedirectChain, endpoint: Mapping[str, object]) -> VersionReading:
+    """Return the first version that a response in the chain reports. A redirect can have the version header too."""
+    readings = [
+        parse_version(hop.response, endpoint) if hop.response else VersionReading(None, hop.error) for hop in chain.hops
+    ]
+    return next((reading for reading in readings if reading.version), readings[-1])
 
 
 def parse_version(response: Response, endpoint: Mapping[str, object]) -> VersionReading:

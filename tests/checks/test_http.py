@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.checks.http import json_contains, run_check
+from apps.checks.url_checks import json_contains, run_check
 
 
 def test_path_is_checked_relative_to_public_url(environment):
@@ -71,14 +71,6 @@ def test_absolute_url_is_subject_to_ssrf_guard(environment, monkeypatch, url):
     result = run_check(environment, {"url": url})
     assert result.unreadable
     assert not result.ok
-
-
-def test_redirect_is_not_followed(environment, provider_simulators):
-    provider_simulators.inject_fault("redirect", slug="site", reads=True)
-    result = run_check(environment, {"path": "/projects/demo"})
-    assert not result.ok
-    # Matches any 30x status.
-    assert "returned 30" in result.message
 
 
 def test_hanging_request_times_out(environment, provider_simulators, monkeypatch):

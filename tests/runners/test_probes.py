@@ -11,6 +11,7 @@ import pytest
 from django.utils import timezone
 
 from apps.checks import http, served_version
+from apps.checks.url_checks import run_check
 from apps.deployments import lifecycle
 from apps.deployments.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
@@ -133,8 +134,8 @@ def test_every_check_goes_through_a_real_runner(site, start_runner):
     event_count = Event.objects.count()
     probe_environment(environment)
     assert get_health(environment).state == "in_order"
-    assert http.run_check(environment, {"path": "/health", "contains": "ok", "failing_percent": 0}).passed
-    assert http.run_check(environment, {"path": "/health", "method": "POST"}).passed is None
+    assert run_check(environment, {"path": "/health", "contains": "ok", "failing_percent": 0}).passed
+    assert run_check(environment, {"path": "/health", "method": "POST"}).passed is None
     assert take_sample(environment).requests == 1
     environment.serving = {"path": "/version", "header": "x-version"}
     assert served_version.fetch_version(environment).version == "v1"
@@ -144,7 +145,31 @@ def test_every_check_goes_through_a_real_runner(site, start_runner):
     site.shutdown()
     site.server_close()
     assert probe_environment(environment).failures == 1
-    assert http.run_check(environment, {"path": "/"}).passed is False
+    assert run_check(environment, {"path": "/"}).passed is False
+
+
+def test_redirects_are_followed_through_a_real_runner(site, start_runner, monkeypatch, tmp_path):
+    runner, _ = start_runner(site.build_config(), OrganisationFactory())
+    environment = create_environment(runner, site.url)
+    check = {"path": "/", "status": 200}
+    site.redirects = {"/": "/app", "/app": f"{site.url}/login"}
+    assert run_check(environment, check).passed
+    assert site.paths == ["/", "/app", "/login"]
+    site.status = 500
+    assert run_check(environment, check).passed is False
+
+    site.redirects = {"/": "/"}
+    assert run_check(environment, check).passed is False
+    site.cookie = "session=1"
+    assert run_check(environment, check).passed is None
+
+    # The portal may request its own loopback interface here, but that is not the runner's.
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    with serve_site(tmp_path) as other:
+        for location in (other.url.replace("http:", "https:"), other.url.replace("127.0.0.1", "localhost")):
+            site.redirects = {"/": location}
+            result = run_check(environment, check)
+            assert (result.passed, result.status, result.readings[0][0]) == (True, 302, "unknown")
 
 
 def test_probe_runs_during_a_rollback_job(site, start_runner, tmp_path):
@@ -158,7 +183,7 @@ def test_probe_runs_during_a_rollback_job(site, start_runner, tmp_path):
         job = Job(JobKind.SCRIPT, "shop", "rollback", {"release": "v1"})
         rollback = executor.submit(channel.run, job, Mutation("attempt-1", 30, lambda: True))
         wait_until(lock.exists)
-        assert http.run_check(environment, {"path": "/"}).passed
+        assert run_check(environment, {"path": "/"}).passed
         assert not rollback.done()
         lock.unlink()
 
@@ -181,8 +206,8 @@ def test_unavailable_runner_is_unknown_and_never_replaced_by_the_portal(environm
 
     assert cause in probe_environment(environment).detail
     assert get_health(environment).state == "unmeasured"
-    assert http.run_check(environment, {"path": "/"}).passed is None
-    assert http.run_check(environment, {"failing_percent": 100}).passed is None
+    assert run_check(environment, {"path": "/"}).passed is None
+    assert run_check(environment, {"failing_percent": 100}).passed is None
     assert take_sample(environment).problem == SampleProblem.SOURCE_ERROR
     trigger = SimpleNamespace(within_minutes=5, for_minutes=0, above=0)
     for signal in ("health_check_failures", "error_rate_percent"):
@@ -201,7 +226,7 @@ def test_old_runner_is_unknown_unless_the_portal_may_request_the_url(site, start
     assert f"runner_url:{environment.pk}" in [result.cause for result in evaluate(environment)]
 
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    assert http.run_check(environment, {"path": "/"}).passed
+    assert run_check(environment, {"path": "/"}).passed
 
 
 @pytest.mark.parametrize(
@@ -234,21 +259,21 @@ def test_only_the_hosting_runners_url_can_be_saved(environment, site):
 
 def test_portal_sends_post_checks_only_to_allowed_addresses(environment, site, monkeypatch):
     check = {"path": "/health", "method": "POST"}
-    assert http.run_check(environment, check).passed is None
+    assert run_check(environment, check).passed is None
     assert site.paths == []
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    assert http.run_check(environment, check).passed
+    assert run_check(environment, check).passed
 
 
 def test_other_environments_cannot_use_the_runner(environment, site):
     for service in (environment.service, ServiceFactory(organisation=OrganisationFactory())):
         other = lifecycle.create_environment(service, by=SYSTEM, name="staging")
         assert find_probe_route(other) is None
-        assert http.run_check(other, {"url": site.url}).passed is None
+        assert run_check(other, {"url": site.url}).passed is None
 
     staging = environment.service.environments.get(name="staging")
     staging.connections.create(organisation=staging.organisation, role="hosting", connection=Connection.objects.get())
-    assert "is not allowed in" in http.run_check(staging, {"url": site.url}).message
+    assert "is not allowed in" in run_check(staging, {"url": site.url}).message
     assert site.paths == []
 
 

@@ -238,7 +238,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
     40: (
         "redirects to internal hosts",
         (
-            OUTBOUND + "test_row_40_no_http_client_follows_redirects",
+            OUTBOUND + "test_row_40_no_redirect_to_another_site_is_followed",
             GUARD + "test_redirect_to_private_address_is_not_followed",
         ),
     ),

@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.checks.http import MAX_EXCERPT_LENGTH, MAX_RESPONSE_BYTES, fetch, run_check
+from apps.checks.http import MAX_RESPONSE_BYTES, fetch
+from apps.checks.url_checks import MAX_EXCERPT_LENGTH, run_check
 from apps.deployments.models import Environment
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment
@@ -163,7 +164,7 @@ def test_row_39_host_with_any_private_ip_is_not_called(
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
-def test_row_40_no_http_client_follows_redirects(
+def test_row_40_no_redirect_to_another_site_is_followed(
     serve: Any, attempt_context: AttemptContext, environment: Environment, status: int
 ) -> None:
     target = serve(respond_with(200, {}))

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from http import HTTPStatus
 from statistics import median
-from urllib.parse import urljoin, urlsplit
 
 from apps.checks import http, served_version
+from apps.checks.redirects import RedirectChain, follow_redirects, follow_url
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.detection.verification.models import SampleProblem, VerificationSample
 from apps.detection.verification.window import Window
@@ -21,9 +21,8 @@ from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConf
 
 MAX_SAMPLE_SECONDS = 2.0  # no further round starts after this, so a slow service gets fewer requests
 MAX_DETAIL_LENGTH = 300
-MAX_REDIRECTS = 3
 REDIRECT_ADVICE = (
-    "The redirect does not lead to a public page on the same host. "
+    "The redirect does not lead to a public page on the same site. "
     "Use the final address as the public URL, or set a version endpoint that needs no sign-in."
 )
 
@@ -46,8 +45,9 @@ def sample_public_url(
     latencies = []
     while sample.requests < window.requests_per_sample and time.monotonic() < deadline:
         probes = http.probe_urls(urls, route)
-        probes_after_redirects = _follow_redirects(probes, route)
-        unusable_round = _find_unusable_round(environment, deployment, probes, now, route)
+        chains = follow_redirects(probes, route)
+        probes_after_redirects = [chain.counted_result for chain in chains if chain.counted_result]
+        unusable_round = _find_unusable_round(environment, deployment, chains, now, route)
         if unusable_round is None and not probes_after_redirects:  # every probe was redirected to no usable page
             detail = f"{probes[0].summary}. {REDIRECT_ADVICE}"
             unusable_round = _build_unusable_sample(SampleProblem.NO_DATA, detail, now)
@@ -66,48 +66,6 @@ def sample_public_url(
     return sample
 
 
-def _follow_redirects(results: list[http.ProbeResult], route: ProbeRoute | None) -> list[http.ProbeResult]:
-    """Replace each redirect with the page that it leads to on the same origin, or drop it.
-
-    A proxy can redirect without reaching the release, so a redirect says nothing about its health.
-    """
-    final_results = [result for result in results if not _is_redirect(result)]
-    current_hop = results
-    for _ in range(MAX_REDIRECTS):
-        locations = [location for result in current_hop if (location := _get_same_origin_location(result))]
-        if not locations:
-            break
-        current_hop = http.probe_urls(locations, route)
-        # Ignore a 4xx after a redirect. Regular probes stop at the redirect, so the page may always have returned it.
-        final_results += [result for result in current_hop if _is_success_or_server_failure(result)]
-    return final_results
-
-
-def _is_redirect(result: http.ProbeResult) -> bool:
-    return not (result.response is None or result.response.ok or result.failed)
-
-
-def _is_success_or_server_failure(result: http.ProbeResult) -> bool:
-    if result.response is None:
-        return result.is_measured
-    return result.response.ok or result.response.status >= HTTPStatus.INTERNAL_SERVER_ERROR
-
-
-def _get_same_origin_location(result: http.ProbeResult) -> str | None:
-    """Return the absolute URL that the response redirects to, or None if it is not a same-origin redirect."""
-    if result.response is None or not _is_redirect(result):
-        return None
-    if "location" not in result.response.headers:
-        return None
-    try:
-        target = urlsplit(urljoin(result.url, result.response.headers["location"]))
-    except ValueError:  # not a URL
-        return None
-    origin = urlsplit(result.url)
-    is_same_origin = target.scheme == origin.scheme and target.netloc.lower() == origin.netloc.lower()
-    return target.geturl() if is_same_origin else None
-
-
 def _add_round(sample: VerificationSample, results: list[http.ProbeResult]) -> None:
     """Add the request and failure counts of one round of probes to the sample."""
     failures = [result for result in results if result.failed]
@@ -123,37 +81,31 @@ def _add_round(sample: VerificationSample, results: list[http.ProbeResult]) -> N
 def _find_unusable_round(
     environment: Environment,
     deployment: Deployment,
-    results: list[http.ProbeResult],
+    chains: list[RedirectChain],
     now: datetime,
     route: ProbeRoute | None,
 ) -> VerificationSample | None:
     """Return a sample that describes the problem if these probes did not measure the deployment, otherwise None."""
-    for result in results:
+    for result in (chain.first for chain in chains):
         if not result.is_measured:
             return _build_unusable_sample(SampleProblem.SOURCE_ERROR, result.error, now)
         # Our own probes can trigger a rate limit, so it says nothing about the release.
         if result.response and result.response.status == HTTPStatus.TOO_MANY_REQUESTS:
             return _build_unusable_sample(SampleProblem.NO_DATA, f"{result.summary}.", now)
-    version = _read_served_version(environment, results, route)
+    version = _read_served_version(environment, chains, route)
     if version and not served_version.matches_deployment(version, deployment):
         return _build_unusable_sample(SampleProblem.OTHER_VERSION, f"It served {version}, not {deployment}.", now)
     return None
 
 
-def _read_served_version(
-    environment: Environment, results: list[http.ProbeResult], route: ProbeRoute | None
-) -> str | None:
-    """Return the version that the version endpoint reports, probing it only if `results` do not include it."""
+def _read_served_version(environment: Environment, chains: list[RedirectChain], route: ProbeRoute | None) -> str | None:
+    """Return the version that the version endpoint reports, probing it only if `chains` do not include it."""
     version_endpoint = environment.serving
     if not version_endpoint:
         return None
     url = http.build_url(environment, version_endpoint)
-    result = next((probe for probe in results if probe.url == url), None)
-    if result is None:
-        result = http.probe_url(url, route)
-    if not result.response:
-        return None
-    return served_version.parse_version(result.response, version_endpoint).version
+    version_chain = next((chain for chain in chains if chain.first.url == url), None) or follow_url(url, route)
+    return served_version.find_version(version_chain, version_endpoint).version
 
 
 def _build_unusable_sample(problem: SampleProblem, detail: str, now: datetime) -> VerificationSample:

@@ -115,7 +115,7 @@ class Check:
     """An HTTP check against a public URL, or a check that a provider declares.
 
     `path` is relative to the environment's URL; `url` is absolute. Without `status`, any 2xx passes. `json` lists
-    members that the response must contain, at any depth.
+    members that the response must contain, at any depth. Redirects are followed unless `status` is a 3xx.
 
     A provider check calls `name` with `parameters` through the environment's connection for `role`. A check must pass
     within `within_seconds` and then keep passing for `holds_minutes`. `failing_percent` is the tolerated error rate; it

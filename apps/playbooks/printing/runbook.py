@@ -240,6 +240,8 @@ class _MarkdownRenderer:
         expectation = f"returns {check.status}" if check.status else "responds"
         if check.contains:
             expectation += f" and contains “{self.fill_placeholders(check.contains)}”"
+        if check.path == "/" and check.status == 200:
+            expectation += ", after any redirects"
         return f"Run `curl -sSi '{url}'` or open the URL. Verify that the page {expectation}."
 
     def _render_message(self, message: Message) -> str:

@@ -54,7 +54,7 @@ class ProbeRoute:
         """
         endpoints = {endpoint for endpoint in map(_parse_endpoint, urls) if endpoint}
         if not self.is_reported:  # the runner's configured URL is unknown, for example while it enrols again
-            return any(map(_is_loopback, endpoints))
+            return any(is_loopback(endpoint.host) for endpoint in endpoints)
         runner_endpoint = _parse_endpoint(self.declared_url)
         if runner_endpoint is None or runner_endpoint not in endpoints:
             return False
@@ -116,8 +116,9 @@ def _parse_endpoint(url: str) -> Endpoint | None:
     return Endpoint(host, port)
 
 
-def _is_loopback(endpoint: Endpoint) -> bool:
-    return endpoint.host in ("localhost", "::1") or endpoint.host.startswith("127.")
+def is_loopback(host: str) -> bool:
+    """Return whether the host names the local machine, without resolving it."""
+    return host in ("localhost", "::1") or host.startswith("127.")
 
 
 def _build_unknown_outcomes(urls: Sequence[str], cause: str) -> list[ProbeOutcome]:

@@ -14,7 +14,7 @@ from functools import partial
 from django.core.exceptions import ObjectDoesNotExist
 from django.db import connections
 
-from apps.checks.http import run_check
+from apps.checks.url_checks import run_check
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.playbooks.definition.playbook import MESSAGE_ROLES

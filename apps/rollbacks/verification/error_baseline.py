@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from django.db.models import Sum
 
-from apps.checks.http import MIN_SAMPLE_SIZE, CheckResult, run_check
+from apps.checks.url_checks import MIN_SAMPLE_SIZE, CheckResult, run_check
 from apps.deployments.models import Deployment
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import CheckSpec

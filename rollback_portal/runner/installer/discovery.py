@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin
 
 from rollback_portal.runner.compose_images import is_data_store
 from rollback_portal.runner.compose_project import DEFAULT_FILES, LABEL_PREFIX, OVERRIDE_FILES
@@ -19,6 +20,7 @@ from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallErro
 
 MIN_COMPOSE_VERSION = (2, 24, 4)
 HTTP_TIMEOUT_SECONDS = 5
+MAX_REDIRECTS = 10
 WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 # nosec B104 # compared, not bound
 
 
@@ -107,7 +109,7 @@ def discover_project(host: Host, directory: Path) -> DiscoveredProject:
 
 
 def choose_url(ports: Sequence[PublishedPort]) -> UrlChoice:
-    """Select the only published port, if it passes the default playbook's check: `/` responds with HTTP 200."""
+    """Select the only published port, if `/` leads to HTTP 200 on that port, so that checks reach a page."""
     advice = "To monitor the application, run this command again with --app-url URL."
     if not ports:
         return UrlChoice("", f"none, because no application container publishes a fixed port. {advice}")
@@ -116,10 +118,8 @@ def choose_url(ports: Sequence[PublishedPort]) -> UrlChoice:
         return UrlChoice("", f"none, because several ports are published: {candidates}. {advice}")
     port = ports[0]
     try:
-        with closing(http.client.HTTPConnection(port.address, port.number, HTTP_TIMEOUT_SECONDS)) as connection:
-            connection.request("GET", "/")
-            status = connection.getresponse().status
-    except (OSError, http.client.HTTPException):
+        status = _fetch_home_page_status(port)
+    except (OSError, ValueError, http.client.HTTPException):
         return UrlChoice("", f"none, because {port.url} ({port.service}) does not respond to HTTP. {advice}")
     if status != HTTPStatus.OK:
         problem = f"{port.url} ({port.service}) responds with HTTP {status}. {_explain_status(status, port)}"
@@ -127,11 +127,26 @@ def choose_url(ports: Sequence[PublishedPort]) -> UrlChoice:
     return UrlChoice(port.url, f"{port.url}, the only published port ({port.service}). Use --app-url to change it.")
 
 
+def _fetch_home_page_status(port: PublishedPort) -> int:
+    """Return the status of `/`, after any redirects on the same port. Raises OSError, ValueError or HTTPException."""
+    url = f"{port.url}/"
+    for _ in range(MAX_REDIRECTS + 1):
+        with closing(http.client.HTTPConnection(port.address, port.number, HTTP_TIMEOUT_SECONDS)) as connection:
+            connection.request("GET", url.removeprefix(port.url))
+            response = connection.getresponse()
+        if not HTTPStatus.MULTIPLE_CHOICES <= response.status < HTTPStatus.BAD_REQUEST:
+            break
+        url = urljoin(url, response.getheader("Location", ""))
+        if not url.startswith(f"{port.url}/"):
+            break
+    return response.status
+
+
 def _explain_status(status: int, port: PublishedPort) -> str:
     if status == HTTPStatus.BAD_REQUEST:
         return f"Use the public URL, or allow the host name {port.address}, as in Django's ALLOWED_HOSTS."
     if HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
-        return "Health checks do not follow a redirect, so use a URL that responds with HTTP 200."
+        return "The redirect leads to no page on this port, so use the public URL."
     return "Health checks need a URL that responds with HTTP 200."
 
 

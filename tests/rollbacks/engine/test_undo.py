@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.checks import http
+from apps.checks import http, url_checks
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
@@ -63,7 +63,7 @@ def test_unknown_check_undoes_nothing_until_it_fails(
     monkeypatch.setattr(HoldProgress, "will_time_out", lambda *args: True)
     rollback = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK.replace("within_seconds: 1", timing)))
     with monkeypatch.context() as patch:
-        patch.setattr(http, "_check_response", lambda *args: http._build_unreadable_result(result))
+        patch.setattr(url_checks, "_check_response", lambda *args: url_checks._build_unreadable_result(result))
         rollback = scenario.run(rollback)
     assert rollback.state == "needs_operator"
     assert f"{result.error} Nothing was undone." in rollback.reason

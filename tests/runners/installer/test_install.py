@@ -226,6 +226,17 @@ def test_url_that_would_fail_its_check_is_not_saved(host, portal, project, site,
     assert advice in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(
+    ("location", "status", "is_saved"), [("login/", 200, True), ("/login/", 500, False), ("{other}/", 200, False)]
+)
+def test_url_that_redirects_is_saved_if_it_leads_to_a_page(host, portal, project, site, location, status, is_saved):
+    site.redirects = {"/": location.format(other=site.url.replace("127.0.0.1", "localhost"))}
+    site.status = status
+    host.add_container(project, service="proxy", port=site.server_port)
+    run("install", portal.option, "--compose", project)
+    assert tomllib.loads(host.config.read_text())["compose"]["shop"].get("url") == (site.url if is_saved else None)
+
+
 def test_upgrade_copies_only_registry_logins_from_the_state_directory(host, portal, project):
     run("install", portal.option, "--compose", project)
     logins = {"auths": {"registry.example": {"auth": "dXNlcjpwYXNz"}}}

@@ -11,7 +11,10 @@ from pathlib import Path
 
 
 class PrivateSite(ThreadingHTTPServer):
-    """Serves the release named in `current_path`. Requests wait while `is_responsive` is clear."""
+    """Serves the release named in `current_path`. Requests wait while `is_responsive` is clear.
+
+    `redirects` maps paths to locations. If `cookie` is set, a redirect sets it, and a request that has it is served.
+    """
 
     request_queue_size = 64
 
@@ -20,6 +23,9 @@ class PrivateSite(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.paths: list[str] = []
         self.status = 200
+        self.redirects = {"/shop/redirect": "/admin"}
+        self.cookie = ""
+        self.body = b"ok"
         self.is_responsive = threading.Event()
         self.is_responsive.set()
         self.current_path = directory / "current"
@@ -48,9 +54,16 @@ class SiteHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.server.paths.append(self.path)
         self.server.is_responsive.wait()
-        body = b"x" * 70_000 if self.path.endswith("/large") else b"ok"
-        self.send_response(302 if self.path.endswith("/redirect") else self.server.status)
-        self.send_header("Location", "/admin")
+        body = b"x" * 70_000 if self.path.endswith("/large") else self.server.body
+        has_cookie = self.server.cookie in self.headers.get("Cookie", "").split("; ") and self.server.cookie
+        if self.path in self.server.redirects and not has_cookie:
+            self.send_response(302)
+            self.send_header("Location", self.server.redirects[self.path])
+            if self.server.cookie:
+                self.send_header("Set-Cookie", "theme=dark; Expires=Wed, 21 Oct 2099 07:28:00 GMT")
+                self.send_header("Set-Cookie", f"{self.server.cookie}; Path=/; HttpOnly")
+        else:
+            self.send_response(self.server.status)
         self.send_header("X-Version", self.server.current_path.read_text().strip())
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()

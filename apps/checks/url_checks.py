@@ -1,0 +1,260 @@
+"""Runs a playbook's URL checks. Only a short excerpt of a response is displayed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+from apps.checks.http import ProbeResult, build_url, list_probe_urls, probe_url, probe_urls
+from apps.checks.redirects import RedirectChain, StopReason, follow_redirects, follow_url
+from apps.deployments.models import Environment
+from apps.deployments.runner_assignments import find_probe_route
+from apps.providers.runners.probe_route import ProbeRoute
+from rollback_portal.sdk import http_client
+
+MAX_EXCERPT_LENGTH = 200  # displayed characters of a response
+MIN_SAMPLE_SIZE = 20  # requests needed for an error rate
+ALLOWED_METHODS = frozenset({"GET", "HEAD", "POST"})
+
+Reading = tuple[str, str]
+
+
+@dataclass(frozen=True)
+class CheckResult:
+    """The result of an HTTP check.
+
+    `readings` are (mark, text) lines for display, where mark is done, failed or unknown. `unreadable` means that no
+    complete response arrived. With `is_unknown`, the cause is not the service but, for example, DNS or the runner.
+    """
+
+    ok: bool
+    message: str
+    readings: tuple[Reading, ...] = ()
+    status: int | None = None
+    milliseconds: int | None = None
+    unreadable: bool = False
+    failing_percent: float | None = None  # error rate, if a round was run
+    is_unknown: bool = False
+
+    @property
+    def passed(self) -> bool | None:
+        """Whether the check passed, or None if it could not run."""
+        return None if self.is_unknown else self.ok
+
+
+def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult:
+    """Run a playbook's HTTP check once. Never raises; the result is `unreadable` if no response could be obtained.
+
+    A check has one or both of these parts. With both, the second runs only if the first passes.
+
+    1. A request to `url`, or to `path` under the environment's public URL, with an optional `method`. The response must
+       match `status` (any 2xx by default), `contains`, `header` and `json`. Redirects are followed, unless
+       `status` is a 3xx or the method is POST.
+    2. `failing_percent`: the maximum error rate for a fresh batch of probe requests.
+    """
+    url = build_url(environment, check)
+    if not url:
+        message = f"Cannot run the check because {environment} has no public URL. Add one in the environment settings."
+        return CheckResult(ok=False, message=message, unreadable=True, is_unknown=True)
+
+    route = find_probe_route(environment)
+    threshold = check.get("failing_percent")
+    has_target = check.get("path") or check.get("url")
+    if threshold is not None and not has_target:
+        return _check_error_rate(environment, float(threshold), route)
+
+    response_check = _check_response(environment, url, check, route)
+    if threshold is None or not response_check.ok:
+        return response_check
+    rate_check = _check_error_rate(environment, float(threshold), route)
+    message = f"{response_check.message} {rate_check.message}"
+    readings = response_check.readings + rate_check.readings  # one pass or fail line per condition
+    return replace(
+        response_check,
+        ok=rate_check.ok,
+        message=message,
+        readings=readings,
+        failing_percent=rate_check.failing_percent,
+        unreadable=rate_check.unreadable,
+        is_unknown=rate_check.is_unknown,
+    )
+
+
+def _check_response(
+    environment: Environment, url: str, check: Mapping[str, Any], route: ProbeRoute | None
+) -> CheckResult:
+    """Request the URL and test the final response. The result is `unreadable` if there is no response to test."""
+    method = str(check.get("method") or "GET").upper()
+    if method not in ALLOWED_METHODS:
+        return CheckResult(ok=False, message=f"Unsupported HTTP method for a check: {method}.", unreadable=True)
+    expected_status = int(check.get("status") or 200)
+    if method == "POST" or 300 <= expected_status < 400:
+        chain = RedirectChain([probe_url(url, route, method)])
+    else:
+        chain = follow_url(url, route, method)
+    response = chain.final.response
+    if response is None:
+        return _build_unreadable_result(replace(chain.final, error=chain.summary))
+
+    is_public_url = url.rstrip("/") == environment.public_url.rstrip("/")
+    if chain.stop_reason:
+        # The default playbook's check asks only whether the public URL is up.
+        is_availability_check = is_public_url and expected_status == 200 and not _has_content_condition(check)
+        return _judge_unfinished_chain(chain, response.status, is_availability_check)
+
+    readings = _evaluate_conditions(response, check)
+    # A home page leads to wherever visitors start. Any other URL must respond itself: a sign-in or maintenance page in
+    # its place says nothing about it, and may even contain the expected text.
+    if not (is_public_url or _is_site_root(url) or _is_same_page(url, chain.final.url)):
+        readings.append(("failed", "is not the requested page"))
+    failures = [text for state, text in readings if state == "failed"]
+    _state, status_text = readings[0]
+    milliseconds = round(chain.seconds * 1000)
+    message = f"{chain.subject} {'; '.join(failures) or status_text} ({milliseconds} ms)."
+    if len(chain.hops) > 1:
+        readings.insert(0, ("done", f"redirected to {chain.format_url(chain.final.url)}"))
+    return CheckResult(not failures, message, tuple(readings), response.status, milliseconds)
+
+
+def _judge_unfinished_chain(chain: RedirectChain, status: int, is_availability_check: bool) -> CheckResult:
+    """Judge a chain that ends at a redirect with this status, so that there is no page to test."""
+    ok = is_unknown = False
+    match chain.stop_reason:
+        case StopReason.OUT_OF_REACH:
+            # Failing would fail every rollback of an application with single sign-on.
+            ok = is_availability_check
+            detail = f"to {chain.format_url(chain.location)}, which checks do not follow. No page was checked"
+        case StopReason.NEEDS_COOKIE:
+            is_unknown = True
+            detail = "in a redirect loop. It may need a cookie, which a runner cannot send. Check another path"
+        case StopReason.LOOP:
+            detail = "in a chain of redirects that does not end"
+        case _:
+            detail = "without a location that visitors can open"
+    text = f"{chain.subject} returned {status} {detail}."
+    reading = ("unknown" if ok or is_unknown else "failed", text)
+    milliseconds = round(chain.seconds * 1000)
+    return CheckResult(ok, text, (reading,), status, milliseconds, unreadable=is_unknown, is_unknown=is_unknown)
+
+
+def _has_content_condition(check: Mapping[str, Any]) -> bool:
+    return bool(check.get("contains") or check.get("header")) or check.get("json") is not None
+
+
+def _is_site_root(url: str) -> bool:
+    parts = urlsplit(url)
+    return parts.path in ("", "/") and not parts.query
+
+
+def _is_same_page(url: str, final_url: str) -> bool:
+    """Return True if redirects changed only the origin or a trailing slash, or added query parameters."""
+    requested, final = urlsplit(url), urlsplit(final_url)
+    keeps_query = set(parse_qsl(requested.query)) <= set(parse_qsl(final.query))
+    return requested.path.rstrip("/") == final.path.rstrip("/") and keeps_query
+
+
+def _build_unreadable_result(result: ProbeResult) -> CheckResult:
+    reading = ("unknown", result.error)
+    return CheckResult(
+        ok=False, message=result.error, readings=(reading,), unreadable=True, is_unknown=not result.is_measured
+    )
+
+
+def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
+    """Check the error rate with fresh requests, because stored probe results may predate the change being verified."""
+    results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE), route)
+    chains = follow_redirects(results, route)
+    for chain in chains:
+        if chain.final.is_unknown:  # the request was blocked or the runner failed, so the service was not measured
+            return _build_unreadable_result(chain.final)
+    if not any(result.dns_resolved for result in results):  # no request was sent, so there is no rate to judge
+        return _build_unreadable_result(results[0])
+
+    failures = [chain for chain in chains if (chain.counted_result or chain.first).failed]
+    error_rate = 100.0 * len(failures) / len(results)
+    text = f"{len(failures)} of {len(results)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
+    if failures:
+        text += f" {failures[0].summary}."
+    if redirect_count := sum(chain.counted_result is None and not chain.first.failed for chain in chains):
+        text += f" For {redirect_count} of the requests, only a redirect was measured."
+    ok = error_rate <= threshold
+    reading = _build_reading(ok, pass_text=text, fail_text=text)
+    return CheckResult(ok, text, readings=(reading,), failing_percent=error_rate)
+
+
+def json_contains(actual: object, expected: object) -> bool:
+    """Return True if `actual` contains `expected`: objects match as recursive subsets, other values by equality."""
+    if isinstance(expected, Mapping):
+        if not isinstance(actual, Mapping):
+            return False
+        return all(key in actual and json_contains(actual[key], member) for key, member in expected.items())
+    if isinstance(actual, bool) != isinstance(expected, bool):  # otherwise True would equal 1
+        return False
+    return bool(actual == expected)
+
+
+def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any]) -> list[Reading]:
+    """Return a pass or fail result for each condition of the check, starting with the HTTP status."""
+    readings = [_check_status(response, check.get("status"))]
+    if expected_text := str(check.get("contains") or ""):
+        is_present = expected_text in response.body.decode("utf-8", "replace")
+        readings.append(
+            _build_reading(is_present, f"contains “{expected_text}”", f"does not contain “{expected_text}”")
+        )
+    for name, expected in _parse_expected_headers(check.get("header")).items():
+        readings.append(_check_header(response, name, expected))
+    if (expected_json := check.get("json")) is not None:
+        readings.append(_check_json(response, expected_json))
+    return readings
+
+
+def _check_header(response: http_client.Response, name: str, expected: str) -> Reading:
+    """Compare a response header with `expected`. If that is empty, the header only has to be present."""
+    actual = response.headers.get(name.lower())
+    if expected:
+        is_match = actual == expected
+        expected_text = _quote(expected)
+    else:
+        is_match = actual is not None
+        expected_text = "any value"
+    return _build_reading(is_match, f"{name}: {actual}", f"header {name} is {_quote(actual)}, expected {expected_text}")
+
+
+def _check_status(response: http_client.Response, expected: int | str | None) -> Reading:
+    is_match = (response.status == int(expected)) if expected else response.ok
+    expected_text = expected or "2xx"
+    return _build_reading(
+        is_match, f"returned {response.status}", f"returned {response.status}, expected {expected_text}"
+    )
+
+
+def _check_json(response: http_client.Response, expected: object) -> Reading:
+    try:
+        payload = json.loads(response.body)
+    except (ValueError, RecursionError):
+        return "failed", "did not return JSON"
+    expected_text = json.dumps(expected, ensure_ascii=False)[:MAX_EXCERPT_LENGTH]
+    return _build_reading(
+        json_contains(payload, expected), f"matches {expected_text}", f"does not match {expected_text}"
+    )
+
+
+def _parse_expected_headers(spec: object) -> dict[str, str]:
+    """Parse expected headers, given either as a "Name: value" string or as a mapping."""
+    if isinstance(spec, str) and spec:
+        name, _, value = spec.partition(":")
+        return {name.strip(): value.strip()}
+    if isinstance(spec, Mapping):
+        return {str(name): str(value) for name, value in spec.items()}
+    return {}
+
+
+def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
+    return ("done", pass_text) if passed else ("failed", fail_text)
+
+
+def _quote(text: str | None) -> str:
+    return "missing" if text is None else f"“{text[:MAX_EXCERPT_LENGTH]}”"

@@ -1,0 +1,178 @@
+"""URL checks of a site that redirects."""
+
+import socket
+
+import pytest
+
+from apps.checks import redirects, served_version
+from apps.checks.url_checks import run_check
+from apps.deployments.models import Environment
+from rollback_portal.sdk import http_client
+from tests.providers.relay import write_certificate
+from tests.runners.support.private_site import serve_site
+
+HOME = {"path": "/", "status": 200}
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    """A site on loopback, to which every host name resolves."""
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda host, *args, **kwargs: resolve("127.0.0.1", *args, **kwargs))
+    with serve_site(tmp_path) as server:
+        yield server
+
+
+@pytest.fixture
+def secure_site(tmp_path, monkeypatch):
+    certificate = write_certificate(tmp_path, "127.0.0.1")
+    monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
+    http_client._get_transport.cache_clear()  # a transport keeps the CAs that it started with
+    with serve_site(tmp_path, certificate) as server:
+        yield server
+    http_client._get_transport.cache_clear()
+
+
+@pytest.fixture
+def environment(site, monkeypatch):
+    for module in ("url_checks", "served_version"):
+        monkeypatch.setattr(f"apps.checks.{module}.find_probe_route", lambda environment: None)
+    return Environment(public_url=f"http://shop.test:{site.server_port}")
+
+
+@pytest.mark.parametrize(("status", "passed"), [(200, True), (500, False), (404, False)])
+def test_home_page_is_judged_by_the_page_that_it_leads_to(environment, site, status, passed):
+    site.redirects = {"/": "app/", "/app/": "../sign in?token=secret#form"}
+    site.status = status
+
+    result = run_check(environment, HOME)
+
+    assert (result.passed, result.status) == (passed, status)
+    assert result.message.startswith(f"/ redirected to /sign%20in, which returned {status}")
+    assert site.paths == ["/", "/app/", "/sign%20in?token=secret"]
+
+
+def test_public_url_with_a_path_is_a_home_page(environment, site):
+    environment.public_url += "/shop"
+    site.redirects = {"/shop/": "/login"}
+    assert run_check(environment, HOME).passed
+
+
+@pytest.mark.parametrize(
+    ("check", "passed"),
+    [
+        ({}, True),
+        ({"contains": "ok", "header": {"x-version": "v1"}}, True),
+        ({"contains": "Orders"}, False),
+        ({"header": {"location": "/login"}}, False),
+        ({"status": 302, "header": {"location": "/login"}}, True),
+        ({"status": 301}, False),
+        ({"method": "POST"}, False),
+    ],
+)
+def test_conditions_apply_to_the_final_response_unless_a_redirect_is_expected(environment, site, check, passed):
+    site.redirects = {"/": "/login"}
+    assert run_check(environment, {"path": "/", **check}).passed is passed
+
+
+@pytest.mark.parametrize(
+    ("path", "location", "passed"),
+    [
+        ("/api/health", "/api/health/", True),
+        ("/api/health", "/api/health?lang=en", True),
+        ("/api/health", "/login?next=/api/health", False),
+        ("/projects/demo", "/", False),
+        ("/?page=health", "/?page=login", False),
+    ],
+)
+def test_other_page_cannot_stand_in_for_the_requested_one(environment, site, path, location, passed):
+    site.redirects = {path: location}
+    result = run_check(environment, {"path": path, "status": 200, "contains": "ok"})
+    assert (result.passed, result.status) == (passed, 200)
+
+
+def test_redirect_to_www_is_followed(environment, site):
+    www_url = f"http://www.shop.test:{site.server_port}/health/"
+    site.redirects = {"/health": www_url}
+    result = run_check(environment, {"path": "/health"})
+    assert result.passed
+    assert result.message.startswith(f"/health redirected to {www_url}, which returned 200")
+
+
+def test_redirect_to_https_is_followed_and_stays_on_https(environment, site, secure_site):
+    environment.public_url = site.url
+    site.redirects = {"/": f"{secure_site.url}/"}
+    secure_site.redirects = {"/": f"http://127.0.0.1:{secure_site.server_port}/login"}
+    assert run_check(environment, HOME).status == 200
+    assert secure_site.paths == ["/", "/login"]
+
+
+def test_egress_policy_applies_to_every_hop(environment, site, secure_site, monkeypatch):
+    monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{site.server_port}")
+    environment.public_url = site.url
+    site.redirects = {"/health": f"{secure_site.url}/health"}
+    result = run_check(environment, {"path": "/health"})
+    assert (result.passed, result.status, secure_site.paths) == (False, 302, [])
+
+
+def test_redirect_to_a_server_that_is_down_fails(environment, site, secure_site):
+    environment.public_url = site.url
+    site.redirects = {"/": secure_site.url}
+    secure_site.shutdown()
+    secure_site.server_close()
+    assert run_check(environment, HOME).passed is False
+
+
+def test_cookies_are_returned_only_within_their_chain(environment, site):
+    site.redirects, site.cookie = {"/": "/"}, "session=a1"
+    assert [run_check(environment, HOME).status for _ in range(2)] == [200, 200]
+    assert len(site.paths) == 4
+
+
+@pytest.mark.parametrize("location", ["/", "", "http://[", "ftp://shop.test/", "http://localhost:{port}/login"])
+def test_loop_or_unusable_location_fails(environment, site, location):
+    site.redirects = {"/": location.format(port=site.server_port)}
+    result = run_check(environment, HOME)
+    assert (result.passed, result.status) == (False, 302)
+    assert set(site.paths) == {"/"}
+
+
+def test_endless_chain_fails(environment, site):
+    site.redirects = {"/" + "a" * length: "/" + "a" * (length + 1) for length in range(50)}
+    assert run_check(environment, HOME).passed is False
+    assert len(site.paths) == redirects.MAX_REDIRECTS + 1
+
+
+@pytest.mark.parametrize(
+    ("check", "passed"),
+    [(HOME, True), ({**HOME, "contains": "ok"}, False), ({"path": "/", "status": 404}, False), ({"path": "/a"}, False)],
+)
+def test_redirect_to_another_site_shows_only_that_the_public_url_responds(environment, site, check, passed):
+    sign_in_url = f"http://sso.shop.test:{site.server_port}/authorize"
+    site.redirects = dict.fromkeys(["/", "/a"], f"{sign_in_url}?state=secret")
+
+    result = run_check(environment, check)
+
+    assert result.passed is passed
+    assert result.message.endswith(f"302 to {sign_in_url}, which checks do not follow. No page was checked.")
+    assert result.readings == (("unknown" if passed else "failed", result.message),)
+    assert site.paths == [check["path"]]
+
+
+@pytest.mark.parametrize(("status", "percent", "is_measured"), [(200, 0, True), (500, 100, True), (403, 0, False)])
+def test_error_rate_counts_server_errors_behind_a_redirect(environment, site, status, percent, is_measured):
+    site.redirects, site.status = {"/": "/login"}, status
+    result = run_check(environment, {"failing_percent": 1})
+    assert result.failing_percent == percent
+    assert result.message.endswith("For 20 of the requests, only a redirect was measured.") is not is_measured
+
+
+def test_version_is_read_behind_a_redirect(environment, site):
+    site.redirects = {"/version": "/version/"}
+    site.body = b'{"version": "v7"}'
+    environment.serving = {"path": "/version", "json": "version"}
+    assert served_version.fetch_version(environment).version == "v7"
+
+    environment.serving = {"path": "/version", "header": "x-version"}
+    assert served_version.fetch_version(environment).status == 302
