@@ -1,10 +1,9 @@
-"""The shared browser of the tests: the Chromium that `bin/test` found or installed."""
+"""The shared browser of the tests: Chromium, found or installed when the first test needs it."""
 
 from __future__ import annotations
 
 import atexit
 import os
-import shutil
 from asyncio import events
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -14,7 +13,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Error, Page, sync_playwright
 
-from tests.quick import QUICK_ENV
+from rollback_portal.instance.commands.browser import ensure_chromium
+from tests.tiers import NO_BROWSER_ENV
 
 # A page gives its event stream three seconds to connect and then retries, which htmx logs as an error. On a busy
 # machine, an axe run or a cold server takes longer than that.
@@ -37,8 +37,8 @@ def shared_browser() -> Iterator[Browser]:
     The browser is reused because starting it takes longer than most tests. Playwright leaves an event loop running in
     this thread, which breaks Django and asyncio, so the loop is hidden outside the block.
     """
-    if os.environ.get(QUICK_ENV):
-        pytest.skip("--quick starts no browser; mark this test as `story` to deselect it")
+    if os.environ.get(NO_BROWSER_ENV):
+        pytest.skip("this tier starts no browser; run bin/test --all, and mark this test as `story` to deselect it")
     previous_loop = events._get_running_loop()
     browser, loop = _launch_browser()
     events._set_running_loop(loop)
@@ -53,7 +53,7 @@ def shared_browser() -> Iterator[Browser]:
 
 @cache
 def _launch_browser() -> tuple[Browser, Any]:
-    path = os.environ.get("CHROMIUM") or shutil.which("chromium")  # if None, Playwright uses its bundled browser
+    path = ensure_chromium()
     Page.close = _close_page
     playwright = sync_playwright().start()
     loop = events._get_running_loop()

@@ -1,4 +1,4 @@
-"""`bin/test --quick`: skip system tests, run the changed apps first, then the fastest files until the time is up.
+"""`bin/test --quick`: run the changed apps first, then the fastest files until the time is up.
 
 `bin/test --record-durations` updates durations.json, which only decides the order. A file that is missing from it is
 estimated from its number of tests.
@@ -7,41 +7,20 @@ estimated from its number of tests.
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 import pytest
 
+from tests.tiers import SYSTEM_MARKERS, SYSTEM_PATHS, get_file, is_system_test, is_under
+
 DEFAULT_BUDGET_SECONDS = 165.0  # with starting and stopping the servers, about three minutes
 ESTIMATED_SECONDS_PER_TEST = 0.1
 DURATIONS_FILE = "tests/durations.json"
-QUICK_ENV = "PORTAL_QUICK_TESTS"
-SYSTEM_MARKERS = ("slow", "story")
-# Tests that need a browser, a cluster, a whole instance or a large download, and exhaustive sweeps.
-SYSTEM_PATHS = (
-    "tests/acceptance",
-    "tests/benchmarks",
-    "tests/detection/test_real_alertmanager.py",
-    "tests/faults",
-    "tests/instance",
-    "tests/visual",
-    "tests/providers/cluster",
-    "tests/providers/adapters/test_prometheus_server.py",
-    "tests/release_model",
-    "tests/released",
-    "tests/rollbacks/test_external_postgres.py",
-    "tests/rollbacks/test_built_in_playbooks.py",
-    "tests/runners/docker",
-    "tests/security/test_fuzz.py",
-    "tests/security/test_matrix.py",
-    "tests/stories",
-    "tests/truth",
-)
 # Where the tests are for files outside apps/NAME, templates/NAME and tests/NAME. The first match wins.
 TEST_DIRECTORIES = {
     "rollback_portal/client": "tests/client",
@@ -55,8 +34,7 @@ TEST_DIRECTORIES = {
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add --quick, --budget and --record-durations."""
-    parser.addoption("--quick", action="store_true", help="no system tests, changed apps first, within a time budget")
+    """Add --budget and --record-durations."""
     parser.addoption(
         "--budget",
         type=float,
@@ -71,7 +49,6 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the plugins that the options ask for."""
     worker_input = getattr(config, "workerinput", None)
     if config.getoption("quick"):
-        os.environ[QUICK_ENV] = "1"
         # xdist requires the same order in every worker, so only the controller asks Git.
         changed_paths = worker_input["changed_paths"] if worker_input else find_changed_paths(config.rootpath)
         config.pluginmanager.register(QuickTier(config, changed_paths))
@@ -102,7 +79,7 @@ def directory_for(changed_path: str) -> str | None:
     parts = PurePosixPath(changed_path).parts
     if parts[0] in ("apps", "templates", "tests") and len(parts) > 2:
         return f"tests/{parts[1]}"
-    return next((tests for source, tests in TEST_DIRECTORIES.items() if _is_under(changed_path, [source])), None)
+    return next((tests for source, tests in TEST_DIRECTORIES.items() if is_under(changed_path, [source])), None)
 
 
 def priority(test_file: str, changed_paths: Sequence[str]) -> int:
@@ -126,20 +103,8 @@ def load_durations(root: Path) -> dict[str, float]:
     return json.loads(path.read_text()) if path.exists() else {}
 
 
-def _is_under(path: str, parents: Iterable[str]) -> bool:
-    return any(path == parent or path.startswith(f"{parent}/") for parent in parents)
-
-
-def _file_of(node_id: str) -> str:
-    return node_id.partition("::")[0]
-
-
-def _is_system_test(node_id: str, markers: Iterable[str]) -> bool:
-    return _is_under(_file_of(node_id), SYSTEM_PATHS) or any(marker in SYSTEM_MARKERS for marker in markers)
-
-
 class QuickTier:
-    """Selects and orders the tests, enforces the time budget, and reports what did not run."""
+    """Orders the tests, enforces the time budget, and reports what did not run."""
 
     def __init__(self, config: pytest.Config, changed_paths: list[str] | None) -> None:
         self.root = config.rootpath
@@ -154,22 +119,15 @@ class QuickTier:
         """Pass the changed files to an xdist worker."""
         node.workerinput["changed_paths"] = self.changed_paths
 
-    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
-        """Do not spend time importing system tests."""
-        return any(collection_path == self.root / path for path in SYSTEM_PATHS) or None
-
     @pytest.hookimpl(trylast=True)
-    def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
-        """Deselect system tests, and sort the files by priority and then by duration."""
-        excluded = {item for item in items if _is_system_test(item.nodeid, (mark.name for mark in item.iter_markers()))}
-        config.hook.pytest_deselected(items=list(excluded))
-        items[:] = [item for item in items if item not in excluded]
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Sort the files by priority and then by duration."""
         durations = load_durations(self.root)
         sort_keys = {
             file: (priority(file, self.changed_paths or []), durations.get(file, count * ESTIMATED_SECONDS_PER_TEST))
-            for file, count in Counter(_file_of(item.nodeid) for item in items).items()
+            for file, count in Counter(get_file(item.nodeid) for item in items).items()
         }
-        items.sort(key=lambda item: (sort_keys[_file_of(item.nodeid)], _file_of(item.nodeid)))
+        items.sort(key=lambda item: (sort_keys[get_file(item.nodeid)], get_file(item.nodeid)))
         self.selected = {item.nodeid for item in items}
 
     @pytest.hookimpl(optionalhook=True)
@@ -195,8 +153,8 @@ class QuickTier:
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         """List what did not run."""
         terminalreporter.section("quick tier: not a full run", yellow=True)
-        totals = Counter(directory_for(_file_of(node_id)) or "tests" for node_id in self.selected)
-        missed = Counter(directory_for(_file_of(node_id)) or "tests" for node_id in self.selected - self.started)
+        totals = Counter(directory_for(get_file(node_id)) or "tests" for node_id in self.selected)
+        missed = Counter(directory_for(get_file(node_id)) or "tests" for node_id in self.selected - self.started)
         lines = [
             f"Ran {len(self.started)} of {len(self.selected)} eligible tests (budget: {self.budget:g} s).",
             self._describe_changes(missed),
@@ -206,7 +164,7 @@ class QuickTier:
             lines += [f"  {directory}: {missed[directory]} of {totals[directory]}" for directory in sorted(missed)]
         lines += [
             f"Never run by --quick: tests marked {' or '.join(SYSTEM_MARKERS)}, and {', '.join(SYSTEM_PATHS)}.",
-            "Run bin/test without --quick before merging.",
+            "Run bin/test --all for everything that CI runs.",
         ]
         terminalreporter.write_line("\n".join(lines))
 
@@ -232,8 +190,8 @@ class DurationRecorder:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Add the time of a setup, call or teardown phase to its file."""
-        if not _is_system_test(report.nodeid, report.keywords):
-            file = _file_of(report.nodeid)
+        if not is_system_test(report.nodeid, report.keywords):
+            file = get_file(report.nodeid)
             self.seconds[file] = self.seconds.get(file, 0.0) + report.duration
 
     def pytest_sessionfinish(self) -> None:

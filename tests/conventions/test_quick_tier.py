@@ -44,7 +44,7 @@ def write(project: Path, name: str, text: str = "") -> None:
 
 def run_pytest(project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    command = [sys.executable, "-m", "pytest", "-p", "tests.quick", "-p", "xdist.plugin", *arguments]
+    command = [sys.executable, "-m", "pytest", "-ptests.tiers", "-ptests.quick", "-pxdist.plugin", *arguments]
     return subprocess.run(command, cwd=project, env=env, capture_output=True, text=True)
 
 
@@ -122,5 +122,5 @@ def test_changed_provider_tests_run_before_other_providers() -> None:
 
 
 def test_every_configured_path_exists() -> None:
-    paths = {*quick.SYSTEM_PATHS, *quick.TEST_DIRECTORIES, *quick.TEST_DIRECTORIES.values()}
+    paths = {*quick.TEST_DIRECTORIES, *quick.TEST_DIRECTORIES.values()}
     assert [path for path in paths if not (ROOT / path).exists()] == []

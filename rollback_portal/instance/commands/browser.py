@@ -1,10 +1,13 @@
-"""Finds or installs Chromium for the browser tests, which are never skipped."""
+"""Finds or installs Chromium for the browser tests. A missing browser fails them; they are not skipped."""
 
+import fcntl
 import os
 import shutil
 import subprocess
 import sys
+from functools import cache
 
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.terminal import LauncherError, print_message
 
 EXECUTABLE_NAMES = (
@@ -16,10 +19,7 @@ PLAYWRIGHT_PATH_SCRIPT = (
     "from playwright.sync_api import sync_playwright\n"
     "with sync_playwright() as playwright: print(playwright.chromium.executable_path)"
 )
-INSTALL_FAILED_MESSAGE = (
-    "could not install Chromium for the browser tests. No tests were run. Install it with your package "
-    'manager (on Debian: "apt-get install chromium") or set CHROMIUM to its path.'
-)
+LOCK_FILE = ROOT / ".data-test" / "chromium.lock"
 
 
 def ensure_chromium() -> str:
@@ -27,12 +27,26 @@ def ensure_chromium() -> str:
     if configured_path := os.environ.get("CHROMIUM"):
         if _is_runnable(configured_path):
             return configured_path
-        raise LauncherError(f"could not run {configured_path} (set in CHROMIUM). No tests were run.")
-    for find_or_install in (_find_on_path, _find_playwright_chromium, _install_with_apt, _install_with_playwright):
-        path = find_or_install()
-        if path and _is_runnable(path):
-            return path
-    raise LauncherError(INSTALL_FAILED_MESSAGE)
+        raise LauncherError(f"could not run {configured_path} (set in CHROMIUM).")
+    if path := _find_or_install():
+        return path
+    raise LauncherError(
+        'could not install Chromium. Install it with your package manager (on Debian: "apt-get install '
+        'chromium-headless-shell") or set CHROMIUM to its path. bin/test without arguments needs no browser.'
+    )
+
+
+@cache
+def _find_or_install() -> str | None:
+    """Try once per process, and in one process at a time."""
+    LOCK_FILE.parent.mkdir(exist_ok=True)
+    with LOCK_FILE.open("w") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
+        for find_or_install in (_find_on_path, _find_playwright_chromium, _install_with_apt, _install_with_playwright):
+            path = find_or_install()
+            if path and _is_runnable(path):
+                return path
+    return None
 
 
 def _find_on_path() -> str | None:

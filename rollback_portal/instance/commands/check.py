@@ -1,4 +1,4 @@
-"""bin/check: runs the static checks in parallel, starting with the quick ones."""
+"""bin/check: runs the static checks in parallel, starting with the slowest and then the quick ones."""
 
 import os
 import shlex
@@ -44,11 +44,11 @@ class Check:
 
 
 CHECKS = (
+    Check("types", "-m mypy"),  # without its cache, it takes longer than all the others together
     Check("format", "-m ruff format --check ."),
     Check("lint", "-m ruff check ."),
     Check("names", "-m tests.conventions.naming"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
-    Check("types", "-m mypy"),
     Check(
         "security",
         "-m bandit --quiet --configfile pyproject.toml --severity-level medium -r apps rollback_portal manage.py",

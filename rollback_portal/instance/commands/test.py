@@ -9,7 +9,6 @@ from pathlib import Path
 
 from rollback_portal.instance import children, environment, processes
 from rollback_portal.instance.commands import kept_cluster
-from rollback_portal.instance.commands.browser import ensure_chromium
 from rollback_portal.instance.commands.foreground import run_in_foreground
 from rollback_portal.instance.data_dir import MARKER_FILE, ROOT, DataDir, DataDirInUseError
 from rollback_portal.instance.databases import servers
@@ -50,10 +49,9 @@ def main(arguments: list[str]) -> int:
     temp_dir.chmod(0o711)  # under root, the database user must traverse it
     data_dir = DataDir(temp_dir)
     try:
-        chromium_path = "" if "--quick" in arguments else ensure_chromium()  # tests/quick.py runs no browser test
         data_dir.create()
         with data_dir.locked("test"):
-            return _run_with_servers(data_dir, chromium_path, arguments)
+            return _run_with_servers(data_dir, arguments)
     except LauncherError as error:
         exit_with_error("test", error)
     except StopRequestedError:
@@ -62,7 +60,7 @@ def main(arguments: list[str]) -> int:
         _delete_data_dir(data_dir)
 
 
-def _run_with_servers(data_dir: DataDir, chromium_path: str, arguments: list[str]) -> int:
+def _run_with_servers(data_dir: DataDir, arguments: list[str]) -> int:
     """Run pytest against throwaway database servers, starting from a copy of the cached test cluster."""
     secrets = kept_cluster.copy_into(data_dir)
     databases = DatabaseServers(data_dir, secrets, throwaway=True)
@@ -70,7 +68,7 @@ def _run_with_servers(data_dir: DataDir, chromium_path: str, arguments: list[str
         databases.start(supervisor)
         listen_address = ListenAddress(host="127.0.0.1", port=8000, mode="up")  # "up" is the regular, non-demo mode
         instance_env = environment.build_instance_env(data_dir, listen_address, secrets)
-        env = {**os.environ, **instance_env, **databases.get_urls(), "CHROMIUM": chromium_path}
+        env = {**os.environ, **instance_env, **databases.get_urls()}
         return run_in_foreground((*PYTEST_COMMAND, *_get_xdist_options(arguments), *arguments), env)
 
 

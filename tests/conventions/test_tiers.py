@@ -1,0 +1,138 @@
+"""The selection rules of the tiers and the reports of a run, checked with a real pytest on a small project."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests import tiers
+from tests.conventions.sources import ROOT
+
+TEST_MODULE = """
+from pathlib import Path
+import pytest
+
+Path(__file__).with_suffix(".imported").touch()
+
+@pytest.fixture
+def transactional_db(): pass
+
+def test_plain(): pass
+def test_committing_fixture(transactional_db): pass
+@pytest.mark.django_db(transaction=True)
+def test_committing_marker(): pass
+@pytest.mark.story
+def test_story(): pass
+"""
+EVERY_TEST = {"plain", "committing_fixture", "committing_marker", "story"}
+WITHOUT_STORY = EVERY_TEST - {"story"}
+UNLISTED = "tests/incidents/test_unlisted.py"
+ALL_ONLY = "tests/rollbacks/test_all_only.py"
+DEFAULT_INSIDE_ALL_ONLY = "tests/rollbacks/engine/test_guarantee.py"
+SYSTEM = "tests/runners/docker/test_end_to_end.py"
+DEFAULT_INSIDE_SYSTEM = "tests/security/test_matrix.py"
+EXTENDED = "tests/runners/docker/test_variant.py"
+FILES = (UNLISTED, ALL_ONLY, DEFAULT_INSIDE_ALL_ONLY, SYSTEM, DEFAULT_INSIDE_SYSTEM, EXTENDED)
+# The tests that CI does not run, by the start of their node IDs. This set may shrink, but not grow.
+NOT_IN_CI = {
+    "acceptance/test_faults.py",
+    "acceptance/test_two_machines.py",
+    "benchmarks/test_engine_cost.py::test_concurrent_rollbacks",
+    "benchmarks/test_lists.py",
+    "communications/pages/test_screens.py",
+    "communications/paging/test_random_histories.py",
+    "demo/test_history.py",
+    "detection/test_large_alert_groups.py::test_lifecycle_of_a_group_of_5000_alerts",
+    "faults/runner/test_campaign.py",
+    "faults/test_seeded_bugs.py",
+    "instance/test_audit_log_privileges.py::test_services_start_and_stop",
+    "instance/test_warm_up.py::test_commands_import_nothing",
+    "playbooks/screens/test_layout.py",
+    "providers/cluster/",
+    "providers/simulators/test_vercel_command_line.py",
+    "release_model/",
+    "rollbacks/proposal/test_screens.py",
+    "rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled",
+    "rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",
+    "rollbacks/test_external_postgres.py",
+    "rollbacks/test_generated_client.py",
+    "runners/docker/",
+    "stories/test_disruptions.py",
+    "stories/test_page_crawl.py",
+    "stories/test_restart.py",
+    "truth/test_hosts.py",
+}
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = tests\nmarkers =\n story\n django_db\n")
+    for name in FILES:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(TEST_MODULE)
+    return tmp_path
+
+
+def run_pytest(project: Path, *arguments: str) -> str:
+    env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, "-m", "pytest", "-ptests.tiers", "-rp", *arguments]
+    return subprocess.run(command, cwd=project, env=env, capture_output=True, text=True).stdout
+
+
+def list_passed_tests(output: str) -> dict[str, set[str]]:
+    passed: dict[str, set[str]] = {}
+    for file, name in re.findall(r"^PASSED (\S+)::test_(\w+)", output, re.MULTILINE):
+        passed.setdefault(file, set()).add(name)
+    return passed
+
+
+def test_default_tier_imports_only_its_files_and_says_how_to_run_the_rest(project: Path) -> None:
+    output = run_pytest(project)
+    expected = {UNLISTED: {"plain"}, DEFAULT_INSIDE_ALL_ONLY: WITHOUT_STORY, DEFAULT_INSIDE_SYSTEM: WITHOUT_STORY}
+    assert list_passed_tests(output) == expected
+    assert {name for name in FILES if (project / name).with_suffix(".imported").exists()} == set(expected)
+    assert "bin/test --all" in output
+
+
+def test_all_leaves_out_only_extended_tests(project: Path) -> None:
+    output = run_pytest(project, "--all")
+    assert list_passed_tests(output) == {name: EVERY_TEST for name in FILES if name != EXTENDED}
+    assert "bin/test --extended" in output
+
+
+@pytest.mark.parametrize("arguments", [["--extended"], ["--all", "--extended"], ["tests"]], ids=" ".join)
+def test_extended_option_or_path_runs_everything(project: Path, arguments: list[str]) -> None:
+    assert list_passed_tests(run_pytest(project, *arguments)) == dict.fromkeys(FILES, EVERY_TEST)
+
+
+def test_quick_tier_leaves_out_only_system_tests(project: Path) -> None:
+    expected = dict.fromkeys((UNLISTED, ALL_ONLY, DEFAULT_INSIDE_ALL_ONLY), WITHOUT_STORY)
+    assert list_passed_tests(run_pytest(project, "--quick")) == expected
+
+
+def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project: Path) -> None:
+    (project / UNLISTED).write_text("def test_broken(): assert False")
+    output = run_pytest(project, "-ptests.live_failures", "-ptests.timing", "-pxdist.plugin", "-n1", UNLISTED)
+    assert f"Failed during call: {UNLISTED}::test_broken" in output
+    assert re.search(r"units +1 tests +tests/incidents$", output, re.MULTILINE), output
+    assert re.search(r"\d+ units of \d+\.\d\d s", output), output
+
+
+def test_no_more_tests_leave_ci() -> None:
+    assert {group.prefix.removeprefix("tests/") for group in tiers.EXTENDED_GROUPS} <= NOT_IN_CI
+    assert 'bin/test --all "$@"' in (ROOT / ".ci" / "run").read_text()
+
+
+def test_listed_paths_and_functions_exist() -> None:
+    paths = (*tiers.DEFAULT_PATHS, *tiers.ALL_ONLY_PATHS, *tiers.SYSTEM_PATHS)
+    assert [path for path in paths if path.endswith("/") or not (ROOT / path).exists()] == []
+    assert set(tiers.DEFAULT_PATHS).isdisjoint(tiers.ALL_ONLY_PATHS)
+    for group in tiers.EXTENDED_GROUPS:
+        path, _, function = group.prefix.partition("::")
+        assert (ROOT / path).exists(), group
+        assert not function or f"def {function}" in (ROOT / path).read_text(), group
+        smoke_files = [name for name in group.smoke_tests if name.endswith(".py")]
+        assert all((ROOT / path / name).exists() for name in smoke_files), group
