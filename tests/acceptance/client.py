@@ -49,10 +49,19 @@ class PortalApi:
 
     retries_rate_limit = False
 
-    def __init__(self, url: str, token: str, email: str = "", local_address: str | None = None) -> None:
+    def __init__(
+        self,
+        url: str,
+        token: str,
+        email: str = "",
+        local_address: str | None = None,
+        transport: httpx.BaseTransport | None = None,
+    ) -> None:
         self.url, self.token, self.email = url, token, email
         # Plain HTTP only, so no certificates are loaded.
-        transport = httpx.HTTPTransport(verify=False, local_address=local_address, retries=2, limits=CONNECTION_LIMITS)
+        transport = transport or httpx.HTTPTransport(
+            verify=False, local_address=local_address, retries=2, limits=CONNECTION_LIMITS
+        )
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         self.http = httpx.Client(
             base_url=f"{url}/api/v1/", headers=headers, timeout=60, transport=transport, trust_env=False
@@ -107,7 +116,11 @@ class PortalApi:
                 return rollback
             should_fail = rollback["state"] in FINAL_STATES or time.monotonic() > deadline
             assert not should_fail, f"{rollback['state']} instead of {expected_states}: {describe_rollback(rollback)}"
-            time.sleep(0.25)
+            self.wait_for_progress()
+
+    def wait_for_progress(self) -> None:
+        """Give the worker time between two polls."""
+        time.sleep(0.25)
 
     def get_timeline(self, incident_id: str) -> list[dict[str, Any]]:
         """Return all events on an incident's timeline."""

@@ -10,7 +10,7 @@ import pytest
 from tests.acceptance.client import PortalApi
 from tests.acceptance.instance import PortalInstance, build_token_command, running_portal
 from tests.acceptance.other_organisation import OtherOrganisation
-from tests.acceptance.playbooks import PLAYBOOKS
+from tests.acceptance.playbooks import PLAYBOOKS, publish_playbook
 from tests.acceptance.world import People, World, WorldOptions
 
 PORT_POOL_SIZE = 300  # six per world; reused last, so late requests do not reach another world's servers
@@ -78,13 +78,7 @@ def other_organisation(api_clients: dict[str, PortalApi]) -> OtherOrganisation:
 @pytest.fixture(scope="package")
 def playbooks(people: People) -> dict[str, dict[str, Any]]:
     """All test playbooks, published, by slug."""
-    published = {}
-    for slug, text in PLAYBOOKS.items():
-        headers = {"Content-Type": "application/yaml"}
-        draft = people.reliability_partner.post("/playbooks", content=text, headers=headers).expect_status(201)
-        path = f"/playbooks/{slug}/revisions/{draft['revision']}/publication"
-        published[slug] = people.reliability_partner.post(path, {"comment": "For the tests"}).expect_status(201)
-    return published
+    return {slug: publish_playbook(people.reliability_partner, slug) for slug in PLAYBOOKS}
 
 
 @pytest.fixture(scope="package")

@@ -1,5 +1,9 @@
 """The playbooks of the acceptance tests. The first is copied verbatim from the contract."""
 
+from typing import Any
+
+from tests.acceptance.client import PortalApi
+
 RELEASE_PLAYBOOK = """version: 1
 slug: portal-release-rollback
 name: Portal release rollback
@@ -73,3 +77,11 @@ PLAYBOOKS = {
     ),
     "by-hand": _build_playbook("by-hand", "{name: Call the bank, human: Call them and ask., evidence: true}"),
 }
+
+
+def publish_playbook(author: PortalApi, slug: str) -> dict[str, Any]:
+    """Publish one of PLAYBOOKS and return its revision."""
+    headers = {"Content-Type": "application/yaml"}
+    draft = author.post("/playbooks", content=PLAYBOOKS[slug], headers=headers).expect_status(201)
+    path = f"/playbooks/{slug}/revisions/{draft['revision']}/publication"
+    return author.post(path, {"comment": "For the tests"}).expect_status(201)

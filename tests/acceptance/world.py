@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import itertools
+import queue
+import socket
 import time
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, Protocol
 
 from tests.acceptance.client import ApiResponse, PortalApi, describe_rollback
 from tests.acceptance.foreign import (
@@ -18,7 +20,7 @@ from tests.acceptance.foreign import (
     FakeUpstash,
     FakeVercel,
 )
-from tests.acceptance.instance import PortalInstance, reserve_port
+from tests.acceptance.instance import reserve_port
 
 OLD_RELEASE, GOOD_RELEASE, BAD_RELEASE, FIX_RELEASE = "dpl_OLD0001", "dpl_GOOD002", "dpl_BAD0003", "dpl_FIX0004"
 VERSIONS = {OLD_RELEASE: "v2.30.3", GOOD_RELEASE: "v2.30.4", BAD_RELEASE: "v2.31.0", FIX_RELEASE: "v2.31.1"}
@@ -27,6 +29,12 @@ FLAGS = {"new-share-links": True, "milestone-drag": True, "unrelated": True}
 CACHE_KEYS = [f"share:{number}" for number in range(9)] + ["session:1", "sharex", "milestone:7"]
 
 _world_numbers = itertools.count(1)
+
+
+class PortSource(Protocol):
+    """Has the reserved ports that the portal is allowed to call."""
+
+    free_sockets: queue.Queue[socket.socket]
 
 
 @dataclass
@@ -61,7 +69,7 @@ class WorldOptions:
 class World:
     """One environment with its fake providers, and helpers for the usual steps of a rollback."""
 
-    def __init__(self, portal: PortalInstance, people: People, options: WorldOptions) -> None:
+    def __init__(self, portal: PortSource, people: People, options: WorldOptions) -> None:
         self.number = next(_world_numbers)
         self.portal, self.people, self.options, self.closed = portal, people, options, False
         self.slug = f"portal-{self.number}"

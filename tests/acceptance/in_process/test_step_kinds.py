@@ -8,6 +8,7 @@ from typing import Any
 from tests.acceptance.client import describe_rollback
 from tests.acceptance.consistency import assert_consistent
 from tests.acceptance.foreign import FakeHook
+from tests.acceptance.playbooks import publish_playbook
 from tests.acceptance.world import BAD_RELEASE, GOOD_RELEASE, World, WorldOptions
 
 SWITCH_EFFECTS = ["POST /switch {'to': 'old'}"]
@@ -149,6 +150,7 @@ def test_proposal_without_earlier_good_release_is_rejected(make_world: Callable[
     }
     world.people.technical_lead.post("/deployments", only_deployment).expect_status(201)
     world.declare()
+    publish_playbook(world.people.reliability_partner, "only-hosting")
     response = world.people.commander.post(f"/incidents/{world.incident}/rollbacks", {"playbook": "only-hosting"})
     assert response.expect_problem(422)["field"] == "target"
     # Registering the same deployment again is a conflict.
