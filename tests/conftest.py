@@ -26,8 +26,8 @@ from tests import db_cleanup, prepared_statements, template
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
     "tests.simulators",
-    "tests.scheduling",
     "tests.exclusive",
+    "tests.scheduling",
     "tests.tiers",
     "tests.timing",
     "tests.live_failures",

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 HELD_LOCK = pytest.StashKey[ExitStack]()
+FIRST_WORKER = "gw0"
 
 
 @contextmanager
@@ -28,9 +29,20 @@ def hold_machine_lock(lock_dir: Path, *, exclusive: bool) -> Iterator[None]:
             fcntl.flock(machine, fcntl.LOCK_UN)  # closing is not enough if the test has forked
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """If the run starts with an exclusive test, take its lock before any worker is given a test.
+
+    Otherwise another worker could win the race, and the rest would be idle until its long first test ends.
+    """
+    worker_id = getattr(session.config, "workerinput", {}).get("workerid")
+    if worker_id == FIRST_WORKER and session.items and _is_exclusive(session.items[0]):
+        _acquire_lock(session.config, exclusive=True)
+
+
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
-    """Run the test under the lock. The workers' temporary directories have a common parent.
+    """Run the test under the lock.
 
     Consecutive exclusive tests share the lock. Acquiring it again would stall every worker until the slowest
     running test ends.
@@ -39,15 +51,20 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
         return (yield)
     stash = item.config.stash
     if HELD_LOCK not in stash:
-        lock_dir = Path(item.config.option.basetemp).parent
-        stash[HELD_LOCK] = ExitStack()
-        stash[HELD_LOCK].enter_context(hold_machine_lock(lock_dir, exclusive=_is_exclusive(item)))
+        _acquire_lock(item.config, exclusive=_is_exclusive(item))
     try:
         return (yield)
     finally:
         if not (_is_exclusive(item) and _is_exclusive(nextitem)):
             stash[HELD_LOCK].close()
             del stash[HELD_LOCK]
+
+
+def _acquire_lock(config: pytest.Config, *, exclusive: bool) -> None:
+    """Hold the lock until HELD_LOCK is closed. The workers' temporary directories have a common parent."""
+    lock_dir = Path(config.option.basetemp).parent
+    config.stash[HELD_LOCK] = ExitStack()
+    config.stash[HELD_LOCK].enter_context(hold_machine_lock(lock_dir, exclusive=exclusive))
 
 
 def _is_exclusive(item: pytest.Item | None) -> bool:

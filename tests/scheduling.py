@@ -6,6 +6,9 @@ from typing import Any
 
 import pytest
 from xdist.scheduler import LoadScopeScheduling
+from xdist.workermanage import WorkerController
+
+from tests.exclusive import FIRST_WORKER
 
 # Paths that share slow setup, slowest first. A slow group that started last would be left running alone.
 # The exclusive tests come before them, when they have no running test to wait for.
@@ -13,7 +16,7 @@ GROUPED_PATHS = (
     "tests/faults/test_tier0.py",
     "tests/faults/runner/test_campaign.py",
     "tests/stories/",
-    "tests/acceptance/",
+    "tests/acceptance/test_",
     "tests/security/test_matrix.py",
     "tests/providers/simulators/test_vercel_command_line.py",
     "tests/providers/cluster/",
@@ -24,11 +27,20 @@ GROUPED_PATHS = (
     "tests/instance/test_audit_log_privileges.py",
     "tests/rollbacks/test_built_in_playbooks.py",
     "tests/conventions/",
+    # Slow files that would otherwise start near the end.
+    "tests/security/test_fuzz.py",
+    "tests/security/test_canaries.py",
+    "tests/truth/",
 )
 
 
 class GroupedScheduling(LoadScopeScheduling):
     """Assigns each of GROUPED_PATHS to one process, and every other file to the next free one."""
+
+    @property
+    def nodes(self) -> list[WorkerController]:
+        """The workers, starting with FIRST_WORKER, which gets the first tests and already holds their lock."""
+        return sorted(super().nodes, key=lambda node: node.gateway.id != FIRST_WORKER)
 
     def _split_scope(self, nodeid: str) -> str:
         return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])

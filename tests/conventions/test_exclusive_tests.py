@@ -24,12 +24,27 @@ def test_sample(name):
 """
 
 
+def run_pytest(project, *options):
+    env = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
+    command = [sys.executable, "-m", "pytest", "-p", "tests.exclusive", "-p", "xdist.plugin", "-n", "3", *options]
+    subprocess.run([*command, f"--basetemp={project / 'temp'}"], cwd=project, env=env, check=True)
+
+
+def test_leading_exclusive_tests_start_before_any_other(tmp_path):
+    log_path = tmp_path / "log"
+    for number, marker in enumerate(["exclusive", "slow", "slow"]):
+        (tmp_path / f"test_{number}.py").write_text(
+            f"import pytest\n@pytest.mark.{marker}\n@pytest.mark.parametrize('case', range(3))\n"
+            f"def test_sample(case):\n    with open({str(log_path)!r}, 'a') as log: print({marker!r}, file=log)\n"
+        )
+    run_pytest(tmp_path, "-p", "tests.scheduling")
+    assert log_path.read_text().split() == ["exclusive"] * 3 + ["slow"] * 6
+
+
 def test_exclusive_test_overlaps_with_no_other(tmp_path):
     log_path = tmp_path / "log"
     (tmp_path / "test_sample.py").write_text(f"LOG = {str(log_path)!r}\n{SAMPLE_TESTS}")
-    env = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
-    command = [sys.executable, "-m", "pytest", "-p", "tests.exclusive", "-p", "xdist.plugin", "-n", "3"]
-    subprocess.run([*command, f"--basetemp={tmp_path / 'temp'}"], cwd=tmp_path, env=env, check=True)
+    run_pytest(tmp_path)
 
     running = []
     lines = log_path.read_text().splitlines()
