@@ -29,6 +29,7 @@ from apps.timeline.anchors import signatures, webhooks, writer
 from apps.timeline.audit import daily_check
 from apps.timeline.models import ChainHead
 from rollback_portal import disk
+from rollback_portal.database_functions import list_missing_functions
 from rollback_portal.database_version import major_version, version_error
 from rollback_portal.distribution import format_command
 from rollback_portal.engine_status import EngineStatus, load_engine_status
@@ -245,6 +246,8 @@ def _check_migrations() -> Finding:
     unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
     if unapplied:
         return Finding(ERROR, f"Unapplied migrations: {len(unapplied)}. Run `{format_command('portal prepare')}`.")
+    if missing := list_missing_functions(connection.alias):
+        return Finding(ERROR, f"Missing database functions: {len(missing)}. Run `{format_command('portal prepare')}`.")
     return Finding(OK, "All migrations are applied.")
 
 

@@ -15,6 +15,7 @@ from django.http import HttpRequest, JsonResponse
 
 from apps.core.database_errors import log_database_error
 from apps.rollbacks.engine import known_keys
+from rollback_portal.database_functions import list_missing_functions
 from rollback_portal.database_version import version_error
 from rollback_portal.distribution import VERSION
 from rollback_portal.engine_status import EngineStatus, load_engine_status
@@ -137,11 +138,11 @@ def _serialize_engine_status(engine: EngineStatus | None) -> dict[str, object]:
 
 
 def _is_migrated() -> bool:
-    """Return True if all migrations are applied. A positive result is cached for the life of the process."""
+    """Return True if all migrations are applied and all database functions exist. A positive result is cached."""
     if not _migrations_confirmed:
         executor = MigrationExecutor(connection)
         unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
-        if unapplied:
+        if unapplied or list_missing_functions(connection.alias):
             return False
         _migrations_confirmed.append(True)  # a module-level list used as a flag
     return True

@@ -13,6 +13,8 @@ import django
 from django.conf import settings
 from django.db import connections
 
+from rollback_portal.database_functions import create_functions, list_missing_functions
+
 TEMPLATE_DATABASE, STAGING_DATABASE = "test_portal_template", "test_portal_draft"
 ADVISORY_LOCK_ID = 7_316  # held while the template is created
 
@@ -52,13 +54,17 @@ def _configure_for_tests(connection: Any) -> None:
 
 
 def clone(name: str) -> None:
-    """Create the database `name` from the template and point all connections at it."""
+    """Create the database `name` from the template and point all connections at it.
+
+    The template outlives changes to the expressions behind the database functions, so the copy gets the current ones.
+    """
     ensure_template()
     connection: Any = connections["default"]
     with connection._nodb_cursor() as cursor:
         cursor.execute(f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
         cursor.execute(f"CREATE DATABASE {name} TEMPLATE {TEMPLATE_DATABASE}")
     _switch_all_connections(name)
+    create_functions("default", list_missing_functions("default"))
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from django.urls import reverse
 
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility, filter_by_visibility
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.models import Environment
 from apps.deployments.overview import ProductionSummary, summarize_environments
 from apps.deployments.targets.eligibility import TargetStatus
@@ -57,7 +57,7 @@ def build_rows(
     internal_visibility: Visibility,
 ) -> list[EnvironmentRow]:
     """Return a row for each environment, in order. Pass only environments whose releases the viewer may see."""
-    verification_end = Precompiled(Environment, _select_verification_end, DateTimeField())
+    verification_end = _select_verification_end()
     environments = Environment.objects.filter(pk__in=environment_ids).annotate(verification_ends_at=verification_end)
     summaries = summarize_environments(environments)
     summaries.sort(key=lambda summary: environment_ids.index(summary.environment.pk))
@@ -81,6 +81,7 @@ def build_rows(
     return rows
 
 
+@database_function(Environment, DateTimeField())
 def _select_verification_end() -> Subquery:
     observations = ReleaseObservation.objects.filter(live_period__deployment=OuterRef("live"), finished_at=None)
     return Subquery(observations.order_by("-created_at").values("ends_at")[:1])

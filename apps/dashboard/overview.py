@@ -19,8 +19,8 @@ from apps.approvals.states import ApprovalState
 from apps.checks.readings import Point, get_recent_error_rates
 from apps.communications.models import Update
 from apps.communications.page_models import Page
+from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
-from apps.core.precompiled import Precompiled
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.verdicts import build_has_verdict_filter
@@ -64,9 +64,9 @@ class Overview:
         open_incidents = Incident.objects.filter(organisation_id=self.organisation_id).active()
         incidents = filter_by_visibility(open_incidents, self.visibility).annotate(
             commander_name=F("commander__name"),
-            affected_ids=Precompiled(Incident, _select_affected_ids, ArrayField(UUIDField())),
-            is_announced=Precompiled(Incident, _has_external_update, BooleanField()),
-            is_paging=Precompiled(Incident, _has_triggered_page, BooleanField()),
+            affected_ids=_select_affected_ids(),
+            is_announced=_has_external_update(),
+            is_paging=_has_triggered_page(),
         )
         return list(incidents.only(*INCIDENT_FIELDS).order_by("severity", "-number"))
 
@@ -75,7 +75,7 @@ class Overview:
         """All active environments by ID, with only the fields needed to name and rank them."""
         active = Environment.objects.filter(organisation_id=self.organisation_id, archived_at=None)
         visible = filter_by_visibility(active, self.visibility).select_related("service").only(*ENVIRONMENT_FIELDS)
-        ranked = visible.annotate(stored_rank=Precompiled(Environment, _build_stored_rank, IntegerField()))
+        ranked = visible.annotate(stored_rank=_build_stored_rank())
         return {environment.pk: environment for environment in ranked}
 
     @cached_property
@@ -164,6 +164,7 @@ class Overview:
         return int(environment.stored_rank) if environment.is_production else NORMAL
 
 
+@database_function(Environment, IntegerField())
 def _build_stored_rank() -> Case:
     """Return an expression for an environment's urgency on the overview, from its live release and readiness."""
     has_failed = Q(verification_state=VerificationState.FAILED)
@@ -181,10 +182,12 @@ def _build_stored_rank() -> Case:
     )
 
 
+@database_function(Incident, ArrayField(UUIDField()))
 def _select_affected_ids() -> ArraySubquery:
     return ArraySubquery(AffectedEnvironment.objects.filter(incident=OuterRef("pk")).values("environment"))
 
 
+@database_function(Incident, BooleanField())
 def _has_external_update() -> Q:
     """Match incidents with an update for stakeholders or the public, including one on a merged duplicate."""
     updates = Update.objects.exclude(audience=Audience.INTERNAL)
@@ -193,5 +196,6 @@ def _has_external_update() -> Q:
     return Q(Exists(own_updates)) | Q(Exists(merged_updates))
 
 
+@database_function(Incident, BooleanField())
 def _has_triggered_page() -> Exists:
     return Exists(Page.objects.triggered().filter(incident=OuterRef("pk")))

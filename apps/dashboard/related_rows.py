@@ -9,7 +9,7 @@ from django.db.models.functions import JSONObject
 
 from apps.approvals.models import PendingAcknowledgement
 from apps.communications.models import Page
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.models import Dependency, Environment
 from apps.deployments.releases.still_running import annotate_rollback_origin
 from apps.incidents.duplicates import build_incident_filter
@@ -31,10 +31,10 @@ class RelatedRows:
 
 
 def find_related_rows(incident: Incident) -> RelatedRows:
-    flags = Precompiled(Incident, _build_flags, JSONField())
-    return RelatedRows(**Incident.objects.values_list(flags, flat=True).get(pk=incident.pk))
+    return RelatedRows(**Incident.objects.values_list(_build_flags(), flat=True).get(pk=incident.pk))
 
 
+@database_function(Incident, JSONField())
 def _build_flags() -> JSONObject:
     """Return an expression for an incident query, with one EXISTS subquery for each field of `RelatedRows`."""
     incident_filter = build_incident_filter(OuterRef("pk"))

@@ -13,7 +13,7 @@ from django.db.models.functions import Coalesce, JSONObject
 
 from apps.accounts.models import Organisation
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Pin, Service
 from apps.deployments.production.live_status import LiveStatus, get_live_status
@@ -96,8 +96,8 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
         environments.defer(None)  # load any fields that the caller deferred
         .select_related("service")
         .annotate(
-            rollback_target_id=Precompiled(Environment, _build_target_id, UUIDField()),
-            open_pin=Precompiled(Environment, _build_pin_subquery, JSONField()),
+            rollback_target_id=_build_target_id(),
+            open_pin=_build_pin_subquery(),
         )
     )
     loaded = list(queryset)
@@ -111,12 +111,14 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
     return [_build_summary(environment, deployments_by_id) for environment in loaded]
 
 
+@database_function(Environment, UUIDField())
 def _build_target_id() -> Coalesce:
     # While a rollout is stuck, the fallback may be the live release, which this query never selects.
     fallback = Case(When(live__isnull=False, stuck_reason="", then=select_fallback_target(MAX_RECENT_TARGETS)))
     return Coalesce(select_default_target(), fallback)
 
 
+@database_function(Environment, JSONField())
 def _build_pin_subquery() -> Subquery:
     open_pins = Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None)
     return Subquery(open_pins.values_list(JSONObject(holds="holds")))

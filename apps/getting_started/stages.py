@@ -17,7 +17,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_approvers, get_participants, list_approver_roles
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.deployments.targets.candidates import Target, list_targets, select_for_proposal
@@ -190,6 +190,7 @@ def _single_operator_rules(organisation_id: UUID | OuterRef) -> QuerySet[Rule]:
     return Rule.objects.filter(organisation_id=organisation_id, active=True, required_approvers__alone=True)
 
 
+@database_function(Organisation, BooleanField())
 def _approvable_condition() -> Q:
     """Match organisations that have a second person to approve a rollback, or a rule that lets one person act alone."""
     organisation_id = OuterRef("pk")
@@ -202,6 +203,7 @@ def _approvable_condition() -> Q:
     return needs_no_approval | has_independent_approver
 
 
+@database_function(Organisation, BooleanField())
 def _prerequisites_condition() -> Q:
     """Match organisations that have a hosted production environment, a release to roll back to and a playbook.
 
@@ -216,14 +218,10 @@ def _prerequisites_condition() -> Q:
     return Q(Exists(production) & Exists(targets) & Exists(playbooks))
 
 
-IS_APPROVABLE = Precompiled(Organisation, _approvable_condition, BooleanField())
-HAS_PREREQUISITES = Precompiled(Organisation, _prerequisites_condition, BooleanField())
-
-
 def _has_approver(organisation_id: UUID) -> bool:
-    return Organisation.objects.filter(IS_APPROVABLE, pk=organisation_id).exists()
+    return Organisation.objects.filter(_approvable_condition(), pk=organisation_id).exists()
 
 
 def _looks_ready(organisation_id: UUID) -> bool:
     """Return True if the cheap readiness condition holds. One query."""
-    return Organisation.objects.filter(HAS_PREREQUISITES, IS_APPROVABLE, pk=organisation_id).exists()
+    return Organisation.objects.filter(_prerequisites_condition(), _approvable_condition(), pk=organisation_id).exists()

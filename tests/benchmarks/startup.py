@@ -27,6 +27,11 @@ COMMANDS = {
     "`token create`": ("token", "create", "--user", USER, "--name", "Benchmark"),
     "`freeze`": ("freeze", "--user", USER, "--stops", "deployments", "--reason", "Benchmark"),
 }
+# Visited between timed requests, as a user would. Their queries evict prepared statements from the connections.
+OTHER_PAGES = (
+    "/incidents/", "/rollbacks/", "/approvals/", "/services/", "/playbooks/", "/matrix/", "/drills/", "/people/",
+    "/incident-metrics/performance/", "/release-verification/", "/search/?q=rollback",
+)  # fmt: skip
 SIGN_IN_SCRIPT = f"""
 from django.conf import settings
 from django.test import Client
@@ -64,9 +69,14 @@ def time_first_start() -> Timing:
 
 def time_page(client: httpx.Client, url: str, web_pid: int) -> Timing:
     """Return the median response time and the mean CPU time of the web process, which excludes Postgres."""
-    cpu_before = read_process_cpu_seconds(web_pid)
-    durations = [client.get(url).raise_for_status().elapsed.total_seconds() for _ in range(REQUESTS_PER_ROUND)]
-    return Timing(median(durations), (read_process_cpu_seconds(web_pid) - cpu_before) / REQUESTS_PER_ROUND)
+    durations, cpu_seconds = [], 0.0
+    for _ in range(REQUESTS_PER_ROUND):
+        for other_url in OTHER_PAGES:
+            client.get(other_url).raise_for_status()
+        cpu_before = read_process_cpu_seconds(web_pid)
+        durations.append(client.get(url).raise_for_status().elapsed.total_seconds())
+        cpu_seconds += read_process_cpu_seconds(web_pid) - cpu_before
+    return Timing(median(durations), cpu_seconds / REQUESTS_PER_ROUND)
 
 
 def read_process_cpu_seconds(pid: int) -> float:
@@ -96,7 +106,7 @@ def measure_demo(run_check: Callable[[], float]) -> Iterator[str]:
         with httpx.Client(base_url=demo.url, cookies={cookie_name: session_key}, timeout=60, trust_env=False) as client:
             for name, url in (("Overview page", "/"), ("Incident page", incident_url)):
                 measure = partial(time_page, client, url, demo.pid("web"))
-                measure()  # compiles the templates and prepares the statements
+                measure()  # compiles the templates and opens the connections
                 yield measure_row(name, measure, PAGE_ROUNDS, run_check)
         for name, arguments in COMMANDS.items():
             measure = partial(time_children, partial(demo.run_portal, *arguments))

@@ -12,6 +12,7 @@ import secrets
 import psycopg
 from cryptography.fernet import Fernet
 
+from apps.core.database_functions import NAME_PREFIX
 from rollback_portal.instance.databases.postgres import DATABASE, OWNER_ROLE
 from rollback_portal.schema_baseline import BASELINE_FILE
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
@@ -52,12 +53,20 @@ def dump_database(server: ExternalPostgres) -> str:
     return f"{statements}INSERT INTO public.django_migrations (app, name, applied) VALUES\n{values};\n"
 
 
+def drop_generated_functions(server: ExternalPostgres) -> None:
+    """Drop the functions that `migrate` generates from ORM expressions. In a baseline, they would go out of date."""
+    with connect(server) as connection:
+        functions = connection.execute("SELECT proname FROM pg_proc WHERE starts_with(proname, %s)", [NAME_PREFIX])
+        connection.execute(f"DROP FUNCTION {', '.join(name for (name,) in functions)}")
+
+
 def main() -> None:
     """Replay the migrations on a temporary server and write its dump to the baseline file."""
     os.environ.update(SECRET_KEY=secrets.token_urlsafe(64), ENCRYPTION_KEYS=Fernet.generate_key().decode())
     with external_postgres() as server:
         server.create_cluster("baseline")
         server.manage("migrate", "--database=owner", "--skip-baseline", "--skip-checks")
+        drop_generated_functions(server)
         BASELINE_FILE.write_text(HEADER + dump_database(server), encoding="utf-8")
 
 

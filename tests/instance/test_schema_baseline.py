@@ -15,6 +15,7 @@ import pytest
 from django.core.management import call_command
 from django.db import DataError, connection, connections
 
+from apps.core.database_functions import NAME_PREFIX
 from rollback_portal import schema_baseline
 from rollback_portal.schema_baseline import BASELINE_FILE, load_baseline
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
@@ -70,6 +71,12 @@ def test_baseline_has_no_installation_specific_values() -> None:
     baseline_sql = BASELINE_FILE.read_text()
     assert re.findall(r"^INSERT INTO (\S+)", baseline_sql, re.MULTILINE) == ["public.django_migrations"]
     assert "portal_owner" not in baseline_sql
+
+
+def test_baseline_has_no_generated_functions() -> None:
+    function_names = re.findall(r"^CREATE FUNCTION public\.(\w+)", BASELINE_FILE.read_text(), re.MULTILINE)
+    assert function_names
+    assert [name for name in function_names if name.startswith(NAME_PREFIX)] == []
 
 
 @pytest.mark.usefixtures("empty_database")

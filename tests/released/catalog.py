@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from apps.core.database_functions import NAME_PREFIX
+
 # Omits what tests/template.py changes in the test database: forced row-level security and disabled triggers.
-CATALOG_SQL = """
+# Also omits the generated functions, because a database keeps those of earlier versions.
+CATALOG_SQL = f"""
 WITH tables AS (SELECT * FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r')
 SELECT concat_ws(' ', 'table', relname, relrowsecurity, reloptions) FROM tables
 UNION ALL
@@ -21,6 +24,7 @@ SELECT concat_ws(' ', 'constraint', relname, conname, pg_get_constraintdef(pg_co
   FROM tables JOIN pg_constraint ON conrelid = tables.oid
 UNION ALL
 SELECT 'function ' || pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND prokind = 'f'
+   AND NOT starts_with(proname, '{NAME_PREFIX}')
 UNION ALL
 SELECT 'trigger ' || pg_get_triggerdef(oid) FROM pg_trigger WHERE NOT tgisinternal
 UNION ALL

@@ -14,7 +14,7 @@ from django.utils.dateparse import parse_datetime
 
 from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.verdicts import select_live_release_rollbacks
 
@@ -44,9 +44,10 @@ class StillRunningWarning:
 
 def annotate_rollback_origin(environments: QuerySet[Environment]) -> QuerySet[Environment]:
     """Add the annotation that `get_rollback_origin` reads, without an additional query."""
-    return environments.annotate(rollback_origin=Precompiled(Environment, _build_origin_subquery, JSONField()))
+    return environments.annotate(rollback_origin=_build_origin_subquery())
 
 
+@database_function(Environment, JSONField())
 def _build_origin_subquery() -> Subquery:
     """Select, as JSON, the latest rollback of the outer environment's live release in another environment."""
     rolled_back = select_live_release_rollbacks().exclude(environment=OuterRef("pk"))

@@ -25,7 +25,7 @@ from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef,
 
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Release
 
@@ -127,14 +127,13 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
 
     A configuration-only rollback, which kept the same release, gives no verdict.
     """
-    # `Precompiled(model, build, field)` annotates with `build()`, but compiles its SQL only once.
     marked = (
         deployments.filter(Q(good=False) | ~Q(rolled_back_by=""))
         .annotate(
-            is_code_rollback=Precompiled(Deployment, _build_rolled_back_filter, BooleanField()),
-            is_service_wide=Precompiled(Deployment, _build_service_wide_filter, BooleanField()),
-            rolled_back_build_ids=Precompiled(Deployment, _build_rolled_back_build_ids, ArrayField(UUIDField())),
-            known_bad_build_ids=Precompiled(Deployment, _build_known_bad_build_ids, ArrayField(UUIDField())),
+            is_code_rollback=_is_code_rollback(),
+            is_service_wide=_is_service_wide(),
+            rolled_back_build_ids=_build_rolled_back_build_ids(),
+            known_bad_build_ids=_build_known_bad_build_ids(),
         )
         .select_related("environment", "release")
         .order_by(F("rolled_back_at").desc(nulls_last=True), "-deployed_at", "pk")
@@ -151,7 +150,7 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
 
 def build_has_verdict_filter() -> Q:
     """Match the deployments for which `get_verdict` returns a verdict."""
-    return Q(Precompiled(Deployment, _build_has_verdict_condition, BooleanField()))
+    return Q(_build_has_verdict_condition())
 
 
 def _build_other_build_condition(is_rolled_back: Q) -> Exists:
@@ -167,6 +166,7 @@ def _build_other_build_condition(is_rolled_back: Q) -> Exists:
     return Exists(same_commit.filter(rollback_blocks_it | known_bad_mark_blocks_it))
 
 
+@database_function(Deployment, BooleanField())
 def _build_has_verdict_condition() -> Q:
     """Match deployments that are rolled back or known bad: directly, through their release or through their commit."""
     # The deployment itself. `good` is nullable, so the null check keeps the condition from evaluating to SQL NULL.
@@ -256,10 +256,22 @@ def _select_known_bad_builds() -> QuerySet[Release]:
     return _select_other_builds().filter(_build_may_be_same_image_filter())
 
 
+@database_function(Deployment, BooleanField())
+def _is_code_rollback() -> Q:
+    return _build_rolled_back_filter()
+
+
+@database_function(Deployment, BooleanField())
+def _is_service_wide() -> Q:
+    return _build_service_wide_filter()
+
+
+@database_function(Deployment, ArrayField(UUIDField()))
 def _build_rolled_back_build_ids() -> ArraySubquery:
     return ArraySubquery(_select_rolled_back_builds().values("pk"))
 
 
+@database_function(Deployment, ArrayField(UUIDField()))
 def _build_known_bad_build_ids() -> ArraySubquery:
     return ArraySubquery(_select_known_bad_builds().values("pk"))
 

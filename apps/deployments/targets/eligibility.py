@@ -26,8 +26,8 @@ from django.db.models.lookups import GreaterThan, In
 
 from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
+from apps.core.database_functions import database_function
 from apps.core.hooks import RequiredHook
-from apps.core.precompiled import Precompiled
 from apps.deployments import events
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.history_models import LivePeriod
@@ -158,8 +158,7 @@ def register_incident_source(source: IncidentSource) -> None:
 
 def annotate_eligibility(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
     """Annotate the deployments so that `get_eligibility` needs no query."""
-    caused_incident = Precompiled(Deployment, _build_caused_incident, models.JSONField())
-    return deployments.annotate(target_status=_get_status_expression(), caused_incident=caused_incident)
+    return deployments.annotate(target_status=_build_status(), caused_incident=_build_caused_incident())
 
 
 def get_eligibility(deployment: Deployment) -> Eligibility:
@@ -179,7 +178,7 @@ def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool
     statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES
     if not allow_unverified:  # a cheap prefilter, so that Postgres need not compute every deployment's status
         deployments = deployments.filter(MAY_BE_KNOWN_GOOD)
-    deployments = deployments.exclude(SKIPPED_PREVIEW_REVIEW).alias(eligible_status=_get_status_expression())
+    deployments = deployments.exclude(SKIPPED_PREVIEW_REVIEW).alias(eligible_status=_build_status())
     return deployments.filter(eligible_status__in=statuses)
 
 
@@ -201,7 +200,7 @@ def select_default_target() -> Subquery:
     # The status is expensive, so compute it only for deployments that can qualify.
     was_seen_live = Q(Exists(LivePeriod.objects.filter(deployment=OuterRef("pk"))))
     may_qualify = MAY_BE_KNOWN_GOOD | was_seen_live
-    has_eligible_status = In(_get_status_expression(), [status.value for status in ELIGIBLE_STATUSES])
+    has_eligible_status = In(_build_status(), [status.value for status in ELIGIBLE_STATUSES])
     is_eligible = Case(When(may_qualify, then=has_eligible_status), default=False)
     rows = available_first.values(candidate_id=F("pk"), is_eligible=is_eligible)
     return _FirstEligible(rows[:MAX_TARGET_CANDIDATES], output_field=models.UUIDField())
@@ -217,7 +216,7 @@ def select_fallback_target(limit: int) -> Subquery:
         OuterRef("host_report"), Value(UNFIT_KEY), function="jsonb_extract_path", output_field=models.JSONField()
     )
     is_unfit = Func(unfit_references, F("reference"), function="jsonb_exists", output_field=models.BooleanField())
-    is_neither_good_nor_bad = In(_get_status_expression(), [TargetStatus.NO_EVIDENCE.value])
+    is_neither_good_nor_bad = In(_build_status(), [TargetStatus.NO_EVIDENCE.value])
     is_fallback = Case(When(is_unfit, then=False), When(IS_UNAVAILABLE, then=False), default=is_neither_good_nor_bad)
     newest_first = _filter_earlier_deployments().filter(confirmed=True).order_by("-deployed_at", "-pk")
     rows = newest_first.values(candidate_id=F("pk"), is_eligible=is_fallback)
@@ -233,10 +232,7 @@ def _filter_earlier_deployments() -> QuerySet[Deployment]:
     return Deployment.objects.filter(is_candidate, environment=OuterRef("pk"))
 
 
-def _get_status_expression() -> Precompiled:
-    return Precompiled(Deployment, _build_status, models.CharField())
-
-
+@database_function(Deployment, models.CharField())
 def _build_status() -> Case:
     """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins."""
     # A user who marks a deployment as good overrides its earlier incidents and failed verifications.
@@ -265,6 +261,7 @@ def _build_verdict_status() -> Case:
     )
 
 
+@database_function(Deployment, models.JSONField())
 def _build_caused_incident() -> Subquery:
     """Select the latest incident that names this very deployment."""
     causes = _incident_source.get().get_causes().filter(suspect=OuterRef("pk"))

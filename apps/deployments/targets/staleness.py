@@ -8,7 +8,7 @@ from django.db.models import Count, IntegerField, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 from django.utils import timezone
 
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
 
 MIN_STALE_AGE = timedelta(days=14)
@@ -17,7 +17,7 @@ MIN_STALE_RELEASE_COUNT = 5
 
 def annotate_releases_behind(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
     """Annotate the deployments so that `describe_staleness` needs no query."""
-    return deployments.annotate(releases_behind=Precompiled(Deployment, _build_releases_behind, IntegerField()))
+    return deployments.annotate(releases_behind=_build_releases_behind())
 
 
 def count_releases_behind(deployment: Deployment) -> int:
@@ -40,6 +40,7 @@ def describe_staleness(deployment: Deployment) -> str:
     return f"{deployment.version} is {' and '.join(facts)}." if facts else ""
 
 
+@database_function(Deployment, IntegerField())
 def _build_releases_behind() -> Coalesce:
     """Count the releases that a rollback to the deployment would revert, including the live one."""
     reverted = Deployment.objects.filter(

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.db.models import Case, DateTimeField, F, OuterRef, Q, Subquery, TextField, UUIDField, When
+from django.db.models import Case, DateTimeField, F, Func, OuterRef, Q, Subquery, TextField, UUIDField, When
 from django.db.models.functions import Cast
 from django.utils import timezone
 
 from apps.checks.readings import Point, Readings, exceeds_threshold, get_chart_metrics, get_error_rate_series
-from apps.core.precompiled import Precompiled
+from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
 from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events as incident_events
@@ -136,14 +136,13 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
 
 def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
     """Return chart markers for the incident's latest notable events, oldest first. `external` readers see fewer."""
-    marked_at: F | Precompiled
+    marked_at: F | Func
     if external:
         styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
         marked_at = F("occurred_at")
     else:
         styles = MARKER_STYLES
-        # Some event kinds are marked at another time than `occurred_at`. `Precompiled` caches the expression's SQL.
-        marked_at = Precompiled(Event, _build_marker_time, DateTimeField())
+        marked_at = _build_marker_time()  # for some event kinds, this differs from `occurred_at`
 
     # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
     other_runs = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
@@ -163,6 +162,7 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
     return [_build_marker(kind, at, external) for kind, at in reversed(list(latest_events))]
 
 
+@database_function(Event, DateTimeField())
 def _build_marker_time() -> Case:
     """Return an event's time on the chart. "Rollback sent" uses the run's first provider call, if there was one."""
     overrides = [When(kind=kind, then=style.time_query) for kind, style in MARKER_STYLES.items() if style.time_query]

@@ -5,6 +5,7 @@ import re
 import shutil
 import tempfile
 from collections.abc import Mapping
+from importlib.metadata import version
 from pathlib import Path
 
 from rollback_portal.instance import binaries, children, environment, ownership, preparation, privileges
@@ -119,7 +120,8 @@ class DatabaseServers:
         cluster_id = control_file.read_bytes()[:8].hex()  # the cluster's system identifier
         setting_names = ("PORTAL_MODE", "PORTAL_INSTANCE", "PORTAL_SIMULATORS_URL", "SECRET_KEY", "ENCRYPTION_KEYS")
         setting_values = [env.get(name, "") for name in setting_names]
-        return preparation.compute_fingerprint([cluster_id, *setting_values])
+        orm_versions = [version(name) for name in ("django", "psycopg")]  # they generate the database functions
+        return preparation.compute_fingerprint([cluster_id, *setting_values, *orm_versions])
 
     def _create_socket_dir(self) -> Path:
         """Create a directory with a short, simple path, because socket paths are limited in length."""

@@ -1,4 +1,4 @@
-"""Django's `migrate`, with a check of the Postgres version, a schema baseline and lazily rendered models."""
+"""Django's `migrate`, with a check of the Postgres version, a schema baseline and generated database functions."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from unittest.mock import patch
 from django.core.management.base import CommandParser
 from django.core.management.commands import migrate
 
+from rollback_portal.database_functions import create_functions, list_missing_functions
 from rollback_portal.database_version import require_supported_version
 from rollback_portal.migration_state import LazyMigrationExecutor
 from rollback_portal.schema_baseline import load_baseline
 
+# With any of these, Django applies no migration.
+NO_MIGRATION_OPTIONS = ("check_unapplied", "plan", "prune")
 # With any of these, the caller does not want every migration applied, or wants them replayed.
-SKIP_BASELINE_OPTIONS = ("app_label", "check_unapplied", "fake", "plan", "prune", "skip_baseline")
+SKIP_BASELINE_OPTIONS = (*NO_MIGRATION_OPTIONS, "app_label", "fake", "skip_baseline")
 
 
 class Command(migrate.Command):
@@ -27,7 +30,7 @@ class Command(migrate.Command):
         )
 
     def handle(self, *args: str, **options: Any) -> None:
-        """Check the server version, load the baseline into an empty database, then apply the remaining migrations."""
+        """Check the server version, load the baseline if the database is empty, migrate, and create the functions."""
         require_supported_version(options["database"])
         # The baseline is an SQL snapshot of the migrated schema. Options such as --plan and --fake rule it out.
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
@@ -37,3 +40,5 @@ class Command(migrate.Command):
                 self.stdout.write("Loaded the schema baseline.")
         with patch.object(migrate, "MigrationExecutor", LazyMigrationExecutor):  # the command has no hook for this
             super().handle(*args, **options)
+        if not any(options[name] for name in NO_MIGRATION_OPTIONS):
+            create_functions(options["database"], list_missing_functions(options["database"]))
