@@ -14,6 +14,7 @@ from typing import Any
 from django.db import connection
 from django.db.models import F, Field, Func, Model, Q
 from django.db.models.expressions import Combinable
+from django.db.models.sql.compiler import SQLCompiler
 from django.utils.functional import cached_property
 from psycopg.sql import quote
 
@@ -25,7 +26,8 @@ DEFINITION_SQL = (
     "({pk_type}) RETURNS {result_type} LANGUAGE plpgsql STABLE SECURITY INVOKER "
     "SET plan_cache_mode = force_generic_plan AS {body}"
 )
-BODY_SQL = "BEGIN RETURN (SELECT result FROM ({rows_sql}) AS results WHERE row_id = $1); END"
+# The derived table keeps the aliases in `rows_sql` from shadowing those of an outer query.
+SUBQUERY_SQL = "(SELECT result FROM ({rows_sql}) AS results WHERE row_id = {pk_sql})"
 
 
 @dataclass(frozen=True)
@@ -40,6 +42,13 @@ class DatabaseFunction:
         """Return an expression that calls the function, for a query on `model`."""
         return _FunctionCall(self)
 
+    def inline(self) -> Func:
+        """Return the function's body as a subquery, for a query that may evaluate it for thousands of rows.
+
+        Postgres then plans it with that query, but starts the plan once instead of once for each row.
+        """
+        return _InlinedCall(self)
+
     @cached_property
     def name(self) -> str:
         """The name in Postgres, at most 63 characters long. It changes whenever the definition does."""
@@ -50,13 +59,18 @@ class DatabaseFunction:
     @cached_property
     def definition(self) -> str:
         """The part of the CREATE FUNCTION statement that follows the name."""
-        rows = self.model._base_manager.order_by().values(row_id=F("pk"), result=self.build())
-        rows_sql = connection.ops.compose_sql(*rows.query.sql_with_params())  # type: ignore[attr-defined]
+        subquery_sql = SUBQUERY_SQL.format(rows_sql=self.rows_sql, pk_sql="$1")
         return DEFINITION_SQL.format(
             pk_type=self.model._meta.pk.cast_db_type(connection),
             result_type=self.output_field.cast_db_type(connection),
-            body=quote(BODY_SQL.format(rows_sql=rows_sql)),
+            body=quote(f"BEGIN RETURN {subquery_sql}; END"),
         )
+
+    @cached_property
+    def rows_sql(self) -> str:
+        """A query for the `row_id` and `result` of every row, with its parameters as literals."""
+        rows = self.model._base_manager.order_by().values(row_id=F("pk"), result=self.build())
+        return str(connection.ops.compose_sql(*rows.query.sql_with_params()))  # type: ignore[attr-defined]
 
 
 class _FunctionCall(Func):
@@ -68,6 +82,13 @@ class _FunctionCall(Func):
 
     def as_sql(self, *args: Any, **kwargs: Any) -> Any:
         return super().as_sql(*args, function=self.database_function.name, **kwargs)
+
+
+class _InlinedCall(_FunctionCall):
+    def as_sql(self, compiler: SQLCompiler, *args: Any, **kwargs: Any) -> Any:
+        pk_sql, pk_params = compiler.compile(self.source_expressions[0])
+        rows_sql = self.database_function.rows_sql.replace("%", "%%")  # a bare % would start a placeholder
+        return SUBQUERY_SQL.format(rows_sql=rows_sql, pk_sql=pk_sql), pk_params
 
 
 def database_function(

@@ -96,6 +96,13 @@ def test_works_inside_a_subquery(example_functions: None) -> None:
     assert list(Incident.objects.filter(Exists(affected))) == [outage]
 
 
+def test_inlined_body_works_inside_a_subquery_with_the_same_aliases(db: None) -> None:
+    outage, _ = IncidentFactory(title="Outage"), IncidentFactory(title="Slow checkout")
+    affected = Organisation.objects.filter(has_outage.inline(), pk=OuterRef("organisation"))
+
+    assert list(Incident.objects.filter(Exists(affected))) == [outage]
+
+
 def test_row_level_security_applies_to_a_cached_plan(example_functions: None) -> None:
     own, other = IncidentFactory(), IncidentFactory()
     assert evaluate(select_latest_number, other.organisation) == other.number
@@ -112,7 +119,8 @@ def test_row_level_security_applies_to_a_cached_plan(example_functions: None) ->
 def test_constants_are_quoted(db: None, text: str) -> None:
     function = declare_constant(text)
     create_functions("default", [function])
-    assert evaluate(function, OrganisationFactory()) == text
+    OrganisationFactory()
+    assert Organisation.objects.values_list(function(), function.inline()).get() == (text, text)
 
 
 def test_edited_expression_needs_a_new_function_and_keeps_the_old_one(db: None) -> None:

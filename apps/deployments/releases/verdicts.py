@@ -150,7 +150,7 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
 
 def build_has_verdict_filter() -> Q:
     """Match the deployments for which `get_verdict` returns a verdict."""
-    return Q(_build_has_verdict_condition())
+    return Q(_build_has_verdict_condition.inline())
 
 
 def _build_other_build_condition(is_rolled_back: Q) -> Exists:

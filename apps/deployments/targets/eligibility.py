@@ -178,7 +178,7 @@ def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool
     statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES
     if not allow_unverified:  # a cheap prefilter, so that Postgres need not compute every deployment's status
         deployments = deployments.filter(MAY_BE_KNOWN_GOOD)
-    deployments = deployments.exclude(SKIPPED_PREVIEW_REVIEW).alias(eligible_status=_build_status())
+    deployments = deployments.exclude(SKIPPED_PREVIEW_REVIEW).alias(eligible_status=_build_status.inline())
     return deployments.filter(eligible_status__in=statuses)
 
 
@@ -200,7 +200,7 @@ def select_default_target() -> Subquery:
     # The status is expensive, so compute it only for deployments that can qualify.
     was_seen_live = Q(Exists(LivePeriod.objects.filter(deployment=OuterRef("pk"))))
     may_qualify = MAY_BE_KNOWN_GOOD | was_seen_live
-    has_eligible_status = In(_build_status(), [status.value for status in ELIGIBLE_STATUSES])
+    has_eligible_status = In(_build_status.inline(), [status.value for status in ELIGIBLE_STATUSES])
     is_eligible = Case(When(may_qualify, then=has_eligible_status), default=False)
     rows = available_first.values(candidate_id=F("pk"), is_eligible=is_eligible)
     return _FirstEligible(rows[:MAX_TARGET_CANDIDATES], output_field=models.UUIDField())
