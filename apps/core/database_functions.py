@@ -80,8 +80,8 @@ class _FunctionCall(Func):
         super().__init__(F("pk"), output_field=database_function.output_field)
         self.database_function = database_function
 
-    def as_sql(self, *args: Any, **kwargs: Any) -> Any:
-        return super().as_sql(*args, function=self.database_function.name, **kwargs)
+    def as_sql(self, compiler: SQLCompiler, connection: Any, *args: Any, **kwargs: Any) -> Any:
+        return super().as_sql(compiler, connection, function=self.database_function.name)
 
 
 class _InlinedCall(_FunctionCall):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import asdict, dataclass
 
 from apps.core.periodic_tasks import list_periodic_tasks
@@ -32,7 +32,7 @@ def build_report() -> dict[str, object]:
     return {"tasks": [task.name for task in tasks], "failing_tasks": failing_tasks}
 
 
-def count_failures(workers: Sequence[Worker]) -> dict[str, float]:
+def count_failures(workers: Collection[Worker]) -> dict[str, float]:
     """Return the number of failing items for every task that the workers run, including those without any."""
     counts: dict[str, float] = {name: 0 for worker in workers for name in worker.details.get("tasks", [])}
     return counts | {task.name: task.failure_count for task in list_failing_tasks(workers)}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 from uuid import UUID
 
 from apps.core.discovery import Registry
@@ -14,6 +15,7 @@ EVENT_PAGE_SIZE = 500
 EventFilter = Callable[[Event, str], bool]
 RenderFunction = Callable[[str, str], str]
 EventSerializer = Callable[[Event], str]
+Render = TypeVar("Render", bound=RenderFunction)
 
 
 @dataclass(frozen=True)
@@ -46,7 +48,7 @@ def live_topic(
     concerns: EventFilter,
     needs_refresh: Callable[[str], bool] | None = None,
     render_changes: Callable[[str, str, Sequence[Event]], str] | None = None,
-) -> Callable[[RenderFunction], RenderFunction]:
+) -> Callable[[Render], Render]:
     """Declare live-updating HTML, which the decorated `render(key, audience)` returns. `key` identifies the object.
 
     - `concerns(event, key)` returns whether an event affects that object.
@@ -54,7 +56,7 @@ def live_topic(
     - `render_changes(key, audience, events)` renders only the affected parts, where a full rendering is expensive.
     """
 
-    def register(render: RenderFunction) -> RenderFunction:
+    def register(render: Render) -> Render:
         RENDERERS.register(name, Renderer(concerns, render, needs_refresh=needs_refresh, render_changes=render_changes))
         return render
 
