@@ -45,8 +45,9 @@ class FaultCase:
         return f"{self.role}-{self.kind}"
 
 
+RATE_LIMITED = FaultCase("flags", "429", REJECTED, fault_options={"retry_after": "2"})
 CASES = [
-    FaultCase("flags", "429", REJECTED, fault_options={"retry_after": "2"}),
+    RATE_LIMITED,
     FaultCase("hosting", "422", REJECTED, "failed", is_applied=False, fault_options={"times": 99}),
     FaultCase("hosting", "500", NOT_APPLIED),
     FaultCase("cache", "reset", NOT_APPLIED),
@@ -66,10 +67,17 @@ class CaseResult:
 
 
 @pytest.fixture(scope="module")
-def case_results(make_world: Callable[[WorldOptions], World]) -> dict[str, Future[CaseResult]]:
-    """Runs all cases concurrently, each in a separate world."""
+def case_results(
+    request: pytest.FixtureRequest, make_world: Callable[[WorldOptions], World]
+) -> dict[str, Future[CaseResult]]:
+    """Runs the selected cases concurrently, each in a separate world."""
+    selected_cases = [
+        item.callspec.params["case"]
+        for item in request.session.items
+        if "case_results" in item.fixturenames and item.path == request.path
+    ]
     pool = ThreadPoolExecutor(len(CASES))
-    return {str(case): pool.submit(_run_case, case, make_world) for case in CASES}
+    return {str(case): pool.submit(_run_case, case, make_world) for case in selected_cases}
 
 
 def _run_case(case: FaultCase, make_world: Callable[[WorldOptions], World]) -> CaseResult:
@@ -105,9 +113,9 @@ def test_fault_neither_duplicates_nor_hides_a_change(
     assert_consistent(world, final_rollback)
 
 
-def test_retry_after_header_is_honoured(case_results: dict[str, Future[CaseResult]]) -> None:
+def test_retry_after_header_is_honoured(make_world: Callable[[WorldOptions], World]) -> None:
     # This case responds to the first write with 429 and "Retry-After: 2".
-    writes = case_results["flags-429"].result(300).world.flags.writes
+    writes = _run_case(RATE_LIMITED, make_world).world.flags.writes
     assert writes[1].received_at - writes[0].received_at >= 2.0, [str(entry) for entry in writes]
 
 
