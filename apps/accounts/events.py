@@ -24,6 +24,10 @@ PERSON_RENAMED = register_event_kind("person.renamed", "{before} changed their n
 EMAIL_CHANGED = register_event_kind(
     "person.email_changed", "{actor} changed the email address for {name} from {before} to {email}."
 )
+EMAIL_RELEASED = register_event_kind(
+    "person.email_released", "{actor} released the email address {email} from {name}, for use by another user."
+)
+EXTERNAL_ID_CHANGED = register_event_kind("person.external_id_changed", "{actor} changed the external ID for {name}.")
 PERSON_DEACTIVATED = register_event_kind(
     "person.deactivated", "{actor} deactivated {name} and revoked their sessions and tokens."
 )

@@ -68,8 +68,9 @@ def add_person(
     name: str = "",
     roles: Iterable[str] = (),
     password: str | None = None,
+    user: User | None = None,
 ) -> Person:
-    """Add a person with the given role slugs, creating the user or reusing the one with this email.
+    """Add a person with the given role slugs, linked to `user` or else to the user with this email, who may be new.
 
     Sensitive roles may wait for a second person's approval. `password` applies only to a new user. Raises
     InvalidInputError for an invalid or duplicate email, or an unknown role.
@@ -88,7 +89,7 @@ def add_person(
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
         raise InvalidInputError(duplicate_message, field="email")
     requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
-    person.user = _get_or_create_user(normalised_email, name.strip(), password)
+    person.user = user or _get_or_create_user(normalised_email, name.strip(), password)
     try:
         with transaction.atomic():
             person.save()
@@ -244,6 +245,7 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
         raise ApplicationError(
             "Erased users cannot be reactivated. Nothing was changed. Invite them as a new user.", state="erased"
         )
+    require_address(person)
     if person.membership != Membership.ACCEPTED:
         return _reinvite(person, by)
     # Restoring sensitive roles needs a second person's approval, unless this undoes a recent deactivation.
@@ -259,6 +261,16 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
     if pending_change:  # the person stays inactive until it is approved
         return person
     return _activate(person, by)
+
+
+def require_address(person: Person) -> None:
+    """Raise ApplicationError if the person's email address was given to someone else, so they have no account."""
+    if person.former_email:
+        raise ApplicationError(
+            f"{person.former_email} was reassigned to another user. To restore {person.name}, give them a new address "
+            "at the identity provider.",
+            code="email_released",
+        )
 
 
 def restore_access(person: Person, *, by: Actor) -> None:
@@ -328,6 +340,7 @@ def apply_approved_reactivation(by: Person, arguments: Mapping[str, Any]) -> Non
     """Reactivate a person after a second person has approved it."""
     person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
     may(by, ADMINISTER, person).raise_if_denied()
+    require_address(person)
     if not person.active:
         _activate(person, by)
 

@@ -4,7 +4,7 @@ from django.contrib.auth.base_user import AbstractBaseUser, BaseUserManager
 from django.contrib.auth.models import Group, PermissionsMixin
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models.functions import Lower
+from django.db.models.functions import MD5, Lower
 
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.core.ids import new_id
@@ -34,6 +34,9 @@ class User(AbstractBaseUser, PermissionsMixin):
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     email = models.EmailField(unique=True)
+    # The sign-in address, if another account has it as `email`. This account's `email` is then a placeholder.
+    shared_email = models.EmailField(blank=True, default="", db_default="", db_index=True)
+    former_organisation_ids = ArrayField(models.UUIDField(), default=list, db_default=[])  # see `remove_account`
     name = models.CharField(max_length=200, blank=True)
     time_zone = models.CharField(max_length=64, blank=True)
     is_staff = models.BooleanField(default=False)
@@ -53,6 +56,10 @@ class User(AbstractBaseUser, PermissionsMixin):
 
     def __str__(self) -> str:
         return self.name or self.email
+
+    @property
+    def sign_in_email(self) -> str:
+        return self.shared_email or self.email
 
 
 class Organisation(models.Model):
@@ -104,6 +111,7 @@ class Person(OrganisationRow):
     user = models.ForeignKey(User, null=True, on_delete=models.SET_NULL, related_name="people")
     name = models.CharField(max_length=200)
     email = models.EmailField()
+    former_email = models.EmailField(blank=True, default="", db_default="")  # if set, `email` is a placeholder
     phone = models.CharField(max_length=40, blank=True)
     active = models.BooleanField(default=True)
     membership = models.CharField(
@@ -149,6 +157,11 @@ class Person(OrganisationRow):
                 condition=models.Q(erased_at=None)
                 | models.Q(active=False, membership=Membership.CLOSED, phone="", user=None),
                 name="erased_person_is_deactivated",
+            ),
+            models.CheckConstraint(
+                condition=models.Q(former_email="")
+                | (models.Q(active=False, user=None) & ~models.Q(membership=Membership.INVITED)),
+                name="person_without_address_has_no_access",
             ),
         ]
         indexes = [
@@ -357,6 +370,7 @@ class ScimUser(OrganisationRow):
     """A person whom the identity provider manages. `attributes` is the SCIM resource as it was sent, if it was."""
 
     person = TenantOneToOneField(Person, related_name="scim_user", on_delete=models.CASCADE)
+    external_id = models.TextField(null=True)  # the provider's identifier, kept after deletion; null: unknown
     user_name = models.CharField(max_length=254, null=True)
     attributes = models.JSONField(default=dict)
     other_emails = ArrayField(models.EmailField(), default=list)  # former and requested addresses, for erasure
@@ -364,7 +378,10 @@ class ScimUser(OrganisationRow):
     updated_at = models.DateTimeField(auto_now=True)
 
     class Meta:
-        constraints = [models.UniqueConstraint("organisation", Lower("user_name"), name="one_scim_user_per_name")]
+        constraints = [
+            models.UniqueConstraint("organisation", Lower("user_name"), name="one_scim_user_per_name"),
+            models.UniqueConstraint("organisation", MD5("external_id"), name="one_scim_user_per_external_id"),
+        ]
 
 
 class ScimGroup(OrganisationRow):
@@ -399,11 +416,13 @@ class ScimChange(OrganisationRow):
         ROLE = "role"
         REACTIVATION = "reactivation"
         EMAIL = "email"
+        EXTERNAL_ID = "external_id"
 
     person = TenantForeignKey(Person, related_name="scim_changes", on_delete=models.CASCADE)
     kind = models.CharField(max_length=12, choices=Kind)
     role = TenantForeignKey(Role, null=True, related_name="+", on_delete=models.CASCADE)
     email = models.EmailField(blank=True)
+    external_id = models.TextField(blank=True, default="", db_default="")
     blocked_reason = models.TextField(blank=True)  # why approval could not be requested
 
     class Meta:
@@ -415,11 +434,14 @@ class ScimChange(OrganisationRow):
 
     def __str__(self) -> str:
         """Identify the person by email, because the identity provider can change the name without approval."""
+        address = f"{self.person.former_email} (former address)" if self.person.former_email else self.person.email
         if self.role:
-            return f"Assign the {self.role.name} role to {self.person.email}"
+            return f"Assign the {self.role.name} role to {address}"
         if self.email:
-            return f"Change the email address {self.person.email} to {self.email}"
-        return f"Reactivate {self.person.email}"
+            return f"Change the email address {address} to {self.email}"
+        if self.external_id:
+            return f"Confirm that {address} is still the same person, with the new external ID {self.external_id[:80]}"
+        return f"Reactivate {address}"
 
 
 class AccessReview(OrganisationRow):

@@ -15,11 +15,12 @@ from django.db import transaction
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from apps.accounts import dual_control, grants, lifecycle, membership
+from apps.accounts import address_reuse, dual_control, grants, lifecycle, membership
 from apps.accounts.actors import SCIM, Actor
-from apps.accounts.events import DEACTIVATION_FAILED, EMAIL_CHANGED, GROUP_SYNC_SKIPPED
+from apps.accounts.events import DEACTIVATION_FAILED, EMAIL_CHANGED, EXTERNAL_ID_CHANGED, GROUP_SYNC_SKIPPED
 from apps.accounts.models import (
     GroupMapping,
+    Membership,
     Organisation,
     Person,
     Role,
@@ -39,6 +40,7 @@ from apps.timeline.isolation.row_security import unrestricted
 from apps.timeline.models import Event
 
 NO_APPROVER_MESSAGE = "No one can approve this change. Add or reactivate an approver on the Users page, then retry."
+EMAIL_IN_USE_MESSAGE = "The new address is in use, or another organisation has added or invited this account."
 ACTION = "scim.change"
 SOURCE = "scim"  # of role assignments
 FAILURE_REPORT_INTERVAL = timedelta(days=1)
@@ -50,6 +52,15 @@ class LastAdministratorError(ApplicationError):
     def __init__(self, message: str, person: Person) -> None:
         super().__init__(message)
         self.person = person
+
+
+class IdentityConflictError(ApplicationError):
+    """The identity provider sent an update that may describe someone other than `person`."""
+
+    def __init__(self, message: str, person: Person, external_id: str) -> None:
+        super().__init__(message)
+        self.person = person
+        self.external_id = external_id
 
 
 def find_directory(organisation_id: UUID) -> ScimDirectory | None:
@@ -72,6 +83,18 @@ def has_access(person: Person) -> bool:
     return person.active or person.is_invited
 
 
+def is_leaver(person: Person) -> bool:
+    """Return whether the person has no access, and the identity provider does not consider them active."""
+    scim_user = getattr(person, "scim_user", None)
+    attributes = scim_user.attributes if scim_user else {}
+    is_active_at_provider = bool(attributes) and attributes.get("active") is not False
+    return not has_access(person) and not is_active_at_provider
+
+
+def find_person_by_email(organisation_id: UUID, email: str) -> Person | None:
+    return Person.objects.filter(organisation_id=organisation_id, email__iexact=email, erased_at=None).first()
+
+
 def may_add_access(directory: ScimDirectory) -> PermissionResult:
     """Check whether the token may add access. Its owner may have kept a copy after losing their own access."""
     if directory.token.revoked_at:
@@ -91,6 +114,44 @@ def deactivate(person: Person) -> None:
     except ApplicationError as error:
         raise LastAdministratorError(error.message, person) from error
     person.refresh_from_db()
+
+
+def deprovision(directory: ScimDirectory, person: Person) -> None:
+    """Deactivate the person and hide them from SCIM. Their external ID is kept, to recognise them if they return."""
+    deactivate(person)
+    person.scim_memberships.all().delete()
+    sync_roles(directory, [person.pk])
+    fields = {"organisation_id": person.organisation_id, "user_name": None, "attributes": {}, "is_deleted": True}
+    person.scim_user, _ = ScimUser.objects.update_or_create(person=person, defaults=fields)
+
+
+def release_address(directory: ScimDirectory, leaver: Person) -> None:
+    """Free a leaver's address for another person."""
+    scim_user = getattr(leaver, "scim_user", None)
+    if scim_user is None or not scim_user.attributes:  # SCIM would list them under the placeholder address
+        deprovision(directory, leaver)
+    leaver.scim_user.other_emails = sorted({*leaver.scim_user.other_emails, leaver.email})
+    leaver.scim_user.save(update_fields=["other_emails"])
+    address_reuse.release_address(leaver, by=SCIM)
+
+
+@transaction.atomic
+def resolve_identity_conflict(conflict: IdentityConflictError) -> None:
+    """Let a later retry of a rejected update succeed, without giving the person's account to someone else.
+
+    A person without access is deleted from SCIM, so that the provider stops matching them and creates a user. For
+    anyone else, an approver must confirm that the new external ID is the same person.
+    """
+    directory = lock_directory(conflict.person.organisation_id)
+    person = Person.objects.filter(pk=conflict.person.pk, erased_at=None).first()
+    if directory is None or person is None:
+        return
+    if not has_access(person):
+        deprovision(directory, person)
+    elif conflict.external_id:
+        kind = ScimChange.Kind.EXTERNAL_ID
+        withdraw(person.scim_changes.filter(kind=kind).exclude(external_id=conflict.external_id))
+        request_change(directory, person, kind, external_id=conflict.external_id)
 
 
 @transaction.atomic
@@ -203,14 +264,21 @@ def revoke_mapped_role(assignment: RoleAssignment, *, by: Actor) -> None:
 
 
 def request_change(
-    directory: ScimDirectory, person: Person, kind: ScimChange.Kind, *, role_id: UUID | None = None, email: str = ""
+    directory: ScimDirectory,
+    person: Person,
+    kind: ScimChange.Kind,
+    *,
+    role_id: UUID | None = None,
+    email: str = "",
+    external_id: str = "",
 ) -> None:
     """Apply a change or request its approval, unless the identity provider has already sent it."""
-    is_same_change = Q(kind=kind, role_id=role_id, email=email)
+    is_same_change = Q(kind=kind, role_id=role_id, email=email, external_id=external_id)
     if person.scim_changes.filter(is_same_change).exists():
         return
     change = ScimChange(organisation_id=person.organisation_id, person=person, kind=kind, email=email)
     change.role_id = role_id
+    change.external_id = external_id
     change.save()
     submit(directory, change)
 
@@ -282,8 +350,8 @@ def _apply_or_request_approval(directory: ScimDirectory, change: ScimChange) -> 
 
 
 def _needs_approval(change: ScimChange) -> bool:
-    if change.kind == ScimChange.Kind.EMAIL:
-        return True  # whoever reads the new mailbox can take over the account, whatever its roles
+    if change.kind in {ScimChange.Kind.EMAIL, ScimChange.Kind.EXTERNAL_ID}:
+        return True  # whoever has the new mailbox or identity can take over the account, whatever its roles
     sensitive_roles = filter_sensitive_roles(_list_affected_roles(change), change.organisation_id)
     return bool(sensitive_roles)
 
@@ -322,26 +390,44 @@ def is_already_applied(change: ScimChange) -> bool:
 def _validate(directory: ScimDirectory, change: ScimChange) -> None:
     """Raise ApplicationError if the change cannot be applied, even with approval."""
     may_add_access(directory).raise_if_denied()
-    if not change.email:
+    if change.kind == ScimChange.Kind.REACTIVATION:
+        lifecycle.require_address(change.person)
+    elif change.kind == ScimChange.Kind.EMAIL:
+        _validate_email_change(change.person, change.email)
+    elif change.kind == ScimChange.Kind.EXTERNAL_ID:
+        scim_users = ScimUser.objects.filter(organisation_id=change.organisation_id)
+        if scim_users.filter(external_id=change.external_id).exists():
+            raise ApplicationError("Another user has this external ID.")
+
+
+def _validate_email_change(person: Person, email: str) -> None:
+    holder = find_person_by_email(person.organisation_id, email)
+    if holder and not is_leaver(holder):
+        raise ApplicationError(EMAIL_IN_USE_MESSAGE)
+    if person.former_email:  # they have no account to rename, and are invited like a new user
         return
     # An account spans organisations, and one of them must not take it over. Invitations count too, even closed ones,
     # which can be reopened: whoever reads the new mailbox could accept an invitation meant for the old address.
     with unrestricted():
-        is_shared = Person.objects.filter(user__people=change.person).exclude(pk=change.person_id).exists()
-    if is_shared or User.objects.filter(email=change.email).exists():
-        raise ApplicationError("The new address is in use, or another organisation has added or invited this account.")
+        is_shared = Person.objects.filter(user__people=person).exclude(pk=person.pk).exists()
+    is_used_elsewhere = holder is None and User.objects.filter(email=email).exists()
+    if is_shared or is_used_elsewhere:
+        raise ApplicationError(EMAIL_IN_USE_MESSAGE)
 
 
 def _apply(directory: ScimDirectory, change: ScimChange) -> None:
-    """Assign the role, change the email address or reactivate the person, depending on which field is set."""
+    """Assign the role, change the external ID or email address, or reactivate, depending on which field is set."""
     person = change.person
     change.delete()  # only unapplied changes are stored
     if change.role:
         if not is_already_applied(change):
             lifecycle.create_assignment(person, change.role, SCIM, SOURCE)
         return
+    if change.external_id:
+        _change_external_id(person, change.external_id)
+        return
     if change.email:
-        _change_email(person, change.email)
+        _change_email(directory, person, change.email)
     else:
         lifecycle.restore_access(person, by=SCIM)
         sync_roles(directory, [person.pk])
@@ -349,9 +435,36 @@ def _apply(directory: ScimDirectory, change: ScimChange) -> None:
         Person.objects.filter(pk=person.pk).update(invitation_due_at=Now())
 
 
-def _change_email(person: Person, email: str) -> None:
-    record_event(EMAIL_CHANGED, person, by=SCIM, name=person.name, before=person.email, email=email)
+def _change_external_id(person: Person, external_id: str) -> None:
+    scim_user = ScimUser.objects.get(person=person)
+    scim_user.external_id = external_id
+    if scim_user.attributes:
+        scim_user.attributes["externalId"] = external_id
+    scim_user.save()
+    record_event(EXTERNAL_ID_CHANGED, person, by=SCIM, name=person.name)
+
+
+def _change_email(directory: ScimDirectory, person: Person, email: str) -> None:
+    if leaver := find_person_by_email(person.organisation_id, email):
+        release_address(directory, leaver)
+    old_email = person.former_email or person.email
+    record_event(EMAIL_CHANGED, person, by=SCIM, name=person.name, before=old_email, email=email)
     person.email = email
+    if person.former_email:
+        _restore_account(directory, person)
+        return
+    if User.objects.filter(email=email).exists():  # the leaver's account kept it, for another organisation
+        raise ApplicationError(EMAIL_IN_USE_MESSAGE)
     person.save(update_fields=["email"])
-    User.objects.filter(people=person).update(email=email)
+    User.objects.filter(people=person).update(email=email, shared_email="")
     EmailAddress.objects.filter(user_id=person.user_id).delete()  # allauth would still accept the old address
+
+
+def _restore_account(directory: ScimDirectory, person: Person) -> None:
+    """Link a returning leaver to an account for their new address, and resubmit their reactivation."""
+    person.former_email = ""
+    person.user = address_reuse.get_or_create_account(person.email, person.name, person.organisation_id)
+    person.membership = Membership.CLOSED  # so that reactivation sends an invitation
+    person.save(update_fields=["email", "former_email", "user", "membership"])
+    for reactivation in person.scim_changes.filter(kind=ScimChange.Kind.REACTIVATION):
+        submit(directory, reactivation)

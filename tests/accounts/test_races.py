@@ -20,6 +20,7 @@ from apps.accounts.sign_in.first_administrator import create_link
 from apps.core.exceptions import ApplicationError
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
+from tests.accounts.support.scim import USER_SCHEMA, IdentityProvider
 from tests.accounts.support.set_up import FORM
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -96,3 +97,16 @@ def test_two_admins_cannot_concurrently_demote_each_other(ada: Person) -> None:
 
     assert sorted(run_concurrently(demote(bea, by=ada), demote(ada, by=bea))) == ["denied", "revoked"]
     assert RoleAssignment.objects.filter(role=admin).count() == 1
+
+
+def test_concurrent_scim_requests_reassign_an_address_once(ada: Person, sam: Person) -> None:
+    idp = IdentityProvider(ada)
+    idp.send("delete", f"Users/{sam.pk}", status=204)
+
+    def create_user(external_id: str) -> int:
+        client = Client(headers={"Authorization": f"Bearer {idp.secret}"})
+        body = {"schemas": [USER_SCHEMA], "userName": sam.email, "externalId": external_id}
+        return client.post("/scim/v2/Users", body, content_type="application/scim+json").status_code
+
+    assert sorted(run_concurrently(lambda: create_user("id-2"), lambda: create_user("id-3"))) == [201, 409]
+    assert Person.objects.get(email=sam.email).user_id not in {None, sam.user_id}

@@ -11,15 +11,14 @@ from uuid import UUID
 
 from django.db import connection, transaction
 
-from apps.accounts import grants, lifecycle, provisioning, sessions
+from apps.accounts import address_reuse, grants, lifecycle, provisioning
 from apps.accounts.events import PERSON_ERASED
-from apps.accounts.models import FailedSignIn, Person, User
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError
 from apps.core.hooks import HookList
 from apps.timeline.audit_log import System, record_event
-from apps.timeline.isolation.row_security import unrestricted
 
 ErasureBlocker = Callable[[Person], str]
 _blockers: HookList[ErasureBlocker] = HookList("erasure blocker")
@@ -85,6 +84,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
         cursor.execute("SELECT changed, entries, digest FROM erase_person(%s)", [person.pk])
         # This redacts audit log entries too. The event below stores a hash of them, so that tampering can be detected.
         newly_redacted_count, total_redacted_count, redacted_entries_hash = cursor.fetchone()
+    Person.objects.filter(pk=person.pk).update(former_email="")
     person.refresh_from_db()  # load the placeholder name that erase_person() wrote
 
     for related_manager in (person.role_assignments, person.substitutes_for, person.tokens):
@@ -93,7 +93,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
     for cleanup in _cleanup_hooks:
         cleanup(person)
     if user:
-        _delete_unused_user(user)
+        address_reuse.remove_account(user, person.organisation_id)
     record_event(
         PERSON_ERASED,
         person,
@@ -105,13 +105,3 @@ def erase(person: Person, *, by: Person | System) -> Person:
         lost=lost_permissions,
     )
     return person
-
-
-def _delete_unused_user(user: User) -> None:
-    """Delete a non-staff user with no memberships left, including sessions, passkeys and SSO links."""
-    with unrestricted():
-        if user.is_staff or Person.objects.filter(user=user).exists():
-            return
-        sessions.revoke(user)
-        FailedSignIn.objects.filter(email=user.email).delete()
-        user.delete()

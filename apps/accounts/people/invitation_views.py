@@ -39,7 +39,7 @@ def welcome(request: HttpRequest, secret: str) -> HttpResponse:
         if not request.user.is_authenticated:
             return redirect_to_login(request.path)
         if request.user != link.user:
-            raise ForbiddenError(f"Sign out, then sign in as {link.user.email} to accept this invitation.")
+            raise ForbiddenError(f"Sign out, then sign in as {link.user.sign_in_email} to accept this invitation.")
 
     form = WelcomeForm(link.user, request.POST if request.method == "POST" else None)
     if form.is_valid():

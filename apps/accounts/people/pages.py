@@ -86,7 +86,7 @@ def _search_users(request: Request, user_filter: UserFilter) -> ListPage:
     return search_queryset(
         request,
         people.order_by("-active", "name", "pk"),
-        search_fields=("name", "email", "roles__name"),
+        search_fields=("name", "email", "former_email", "roles__name"),
         singular="user",
         plural="users",
     )

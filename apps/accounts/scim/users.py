@@ -1,4 +1,7 @@
-"""SCIM users. Every person in the organisation is one, so that the identity provider can adopt existing users."""
+"""SCIM users. Every person in the organisation is one, so that the identity provider can adopt existing users.
+
+`externalId` identifies a person. Addresses and user names are reused, so they never lead to a leaver's account.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db.models import Q, QuerySet
 
-from apps.accounts import lifecycle, provisioning
+from apps.accounts import address_reuse, lifecycle, provisioning
 from apps.accounts.actors import SCIM
 from apps.accounts.events import PERSON_RENAMED
 from apps.accounts.models import Person, ScimChange, ScimDirectory, ScimUser
@@ -21,6 +24,14 @@ from apps.timeline.audit_log import record_event
 MAX_NAME_LENGTH = 200
 UNSTORED_ATTRIBUTES = {"id", "meta", "groups", "password"}
 MISSING_EMAIL_MESSAGE = "Send a valid email address in emails or userName."
+LEAVER_CONFLICT_MESSAGE = (
+    "This user is deactivated, and the update may describe another person. The user has been deleted from SCIM. "
+    "Create the user again."
+)
+EXTERNAL_ID_CONFLICT_MESSAGE = (
+    "This user has a different externalId, so the update was not applied. If it is the same person, approve the change "
+    "on the portal's Provisioning page. Otherwise, deactivate the user in the portal. Then retry."
+)
 
 
 @dataclass(frozen=True)
@@ -41,11 +52,12 @@ class UserStore:
             case "username":
                 return _match_user_name(value)
             case "externalid":
-                return Q(scim_user__attributes__contains={"externalId": value})
+                return Q(scim_user__external_id=value) | Q(scim_user__attributes__contains={"externalId": value})
             case "displayname":
                 return Q(name__iexact=value)
             case "emails" | "emails.value":
-                return Q(email__iexact=value) | Q(scim_user__attributes__contains={"emails": [{"value": value}]})
+                was_sent = Q(scim_user__attributes__contains={"emails": [{"value": value}]})
+                return Q(email__iexact=value) | (was_sent & Q(former_email=""))
             case "emails.type":
                 has_type = Q(scim_user__attributes__contains={"emails": [{"type": value}]})
                 if value != "work":
@@ -73,34 +85,75 @@ class UserStore:
         return resource
 
     def create(self, resource: User[Any]) -> Person:
-        """Invite a person. If one with this email address exists and SCIM does not manage them, link them instead."""
-        self._require_unused_name(resource)
+        """Restore the person with this `externalId`, adopt an unmanaged one with this address, or invite a new one."""
         email = _get_email(resource)
         if not email:
             raise scim.InvalidValueException(detail=MISSING_EMAIL_MESSAGE)
-        person = Person.objects.filter(organisation=self.directory.organisation, email=email, erased_at=None).first()
+        person = self._find_by_external_id(resource.external_id)
+        if person and not person.scim_user.is_deleted:
+            raise scim.UniquenessException(detail="Another user has this externalId.")
+        self._claim_user_name(resource)
+
+        holder = provisioning.find_person_by_email(self.directory.organisation_id, email)
+        if holder and holder != person and not provisioning.is_leaver(holder):
+            scim_user = _get_scim_user(holder)
+            was_managed = scim_user.user_name or scim_user.is_deleted
+            if person or was_managed:
+                raise scim.UniquenessException(detail="Another user has this email address.")
+            person = holder
         if person is None:
-            provisioning.may_add_access(self.directory).raise_if_denied()
-            person = lifecycle.add_person(self.directory.organisation, email=email, name=_get_name(resource), by=SCIM)
-            invitations.enqueue([person])
-        elif _get_scim_user(person).user_name:  # set only while SCIM manages the person
-            raise scim.UniquenessException(detail="Another user has this email address.")
+            person = self._invite(email, _get_name(resource), leaver=holder)
         if resource.active is None:
             resource.active = True
-        self.update(person, resource)
+        self._save(person, resource)
         return person
 
     def update(self, person: Person, resource: User[Any]) -> None:
+        """Update the person. Raises IdentityConflictError if the resource may describe someone else."""
+        previous = self.to_resource(person)
+        external_id = resource.external_id or ""
+        has_access = provisioning.has_access(person)
+        scim_user = _get_scim_user(person)
+        known_ids = {scim_user.external_id, previous.external_id} - {None, ""}
+        is_new_id = bool(external_id) and external_id not in known_ids
+        if not has_access and (is_new_id or not scim_user.attributes):  # only an address or user name links the two
+            raise provisioning.IdentityConflictError(LEAVER_CONFLICT_MESSAGE, person, external_id)
+        is_id_taken = is_new_id and self._find_by_external_id(external_id) is not None
+        if is_id_taken or (is_new_id and known_ids):
+            if resource.active is False:  # never reject a deactivation, but do not let the new identity undo it
+                self.delete(person)
+                return
+            if is_id_taken:
+                raise scim.UniquenessException(detail="Another user has this externalId.")
+            raise provisioning.IdentityConflictError(EXTERNAL_ID_CONFLICT_MESSAGE, person, external_id)
+        if str(resource.user_name).lower() != str(previous.user_name).lower():
+            self._claim_user_name(resource)
+        self._save(person, resource)
+
+    def delete(self, person: Person) -> None:
+        provisioning.deprovision(self.directory, person)
+
+    def _invite(self, email: str, name: str, *, leaver: Person | None) -> Person:
+        """Invite a new person. `leaver` is the previous holder of the address."""
+        provisioning.may_add_access(self.directory).raise_if_denied()
+        if leaver:
+            provisioning.release_address(self.directory, leaver)
+        user = address_reuse.get_or_create_account(email, name, self.directory.organisation_id)
+        person = lifecycle.add_person(self.directory.organisation, email=email, name=name, user=user, by=SCIM)
+        invitations.enqueue([person])
+        return person
+
+    def _save(self, person: Person, resource: User[Any]) -> None:
         """Store the attributes. Apply a new name or a deactivation, and request a reactivation or an email change."""
         previous = self.to_resource(person)
-        if str(resource.user_name).lower() != str(previous.user_name).lower():
-            self._require_unused_name(resource)
         email = _get_email(resource)
         is_deactivation = resource.active is False and previous.active is not False
         if not email and not is_deactivation:  # a deactivation may also remove the address
             raise scim.InvalidValueException(detail=MISSING_EMAIL_MESSAGE)
 
         scim_user = _get_scim_user(person)
+        if resource.external_id and not self._find_by_external_id(resource.external_id):
+            scim_user.external_id = scim_user.external_id or resource.external_id
         scim_user.user_name = resource.user_name
         scim_user.attributes = resource.model_dump(exclude=UNSTORED_ATTRIBUTES)
         scim_user.is_deleted = False
@@ -120,22 +173,21 @@ class UserStore:
         if email != person.email:
             provisioning.request_change(self.directory, person, ScimChange.Kind.EMAIL, email=email)
 
-    def delete(self, person: Person) -> None:
-        """Deactivate the person and hide them from SCIM. The audit log still refers to them."""
-        provisioning.deactivate(person)
-        person.scim_memberships.all().delete()
-        provisioning.sync_roles(self.directory, [person.pk])
-        scim_user = _get_scim_user(person)
-        scim_user.user_name = None
-        scim_user.attributes = {}
-        scim_user.is_deleted = True
-        scim_user.save()
+    def _find_by_external_id(self, external_id: str | None) -> Person | None:
+        """Return the person with this identifier, even if the identity provider has deleted them."""
+        if not external_id:
+            return None
+        people = Person.objects.filter(organisation_id=self.directory.organisation_id).select_related("scim_user")
+        return people.filter(scim_user__external_id=external_id).first()
 
-    def _require_unused_name(self, resource: User[Any]) -> None:
+    def _claim_user_name(self, resource: User[Any]) -> None:
+        """Require the user name to be free. A leaver who still has it is deleted from SCIM."""
         if not resource.user_name or resource.user_name.isspace():
             raise scim.InvalidValueException(detail="userName is required.")
-        if self.get_queryset().filter(_match_user_name(resource.user_name)).exists():
-            raise scim.UniquenessException(detail="Another user has this userName.")
+        for holder in self.get_queryset().filter(_match_user_name(resource.user_name)):
+            if not provisioning.is_leaver(holder):
+                raise scim.UniquenessException(detail="Another user has this userName.")
+            self.delete(holder)
 
 
 def _match_user_name(user_name: str) -> Q:

@@ -76,6 +76,9 @@ def _dispatch(request: HttpRequest, token: Token, resource_path: str) -> HttpRes
     except provisioning.LastAdministratorError as error:
         provisioning.report_failed_deactivation(error.person)
         raise
+    except provisioning.IdentityConflictError as error:
+        provisioning.resolve_identity_conflict(error)
+        raise
     except RequestDataTooBig as error:
         raise BodyTooLargeError("The request exceeds the 1 MB limit.") from error
     except DatabaseError as error:

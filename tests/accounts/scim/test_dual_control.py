@@ -129,10 +129,11 @@ def test_retries_ask_once_and_removal_withdraws_only_that_request(idp, team, ada
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_bringing_back_an_approver_needs_approval(idp, team, rae, is_deleted):
     leaver = PersonFactory(organisation=team, roles=["founder"])
+    idp.patch_user(leaver, replace("externalId", "leaver"))
     if is_deleted:
         idp.send("delete", f"Users/{leaver.pk}", status=204)
         idp.send("get", f"Users/{leaver.pk}", status=404)
-        assert idp.create_user(leaver.email) == leaver
+        assert idp.create_user(leaver.email, externalId="leaver") == leaver
     else:
         idp.patch_user(leaver, replace("active", False))
     assert idp.patch_user(leaver, replace("active", True))["active"]
