@@ -29,6 +29,9 @@ def main() -> None:
     # Relative paths resolve against the caller's directory, whatever working directory the child processes use.
     with contextlib.suppress(FileNotFoundError):  # the working directory was deleted
         os.environ["PORTAL_CALLED_FROM"] = os.getcwd()
+    # uv installs no bytecode. Let Python cache it, or every process would compile its modules again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    sys.dont_write_bytecode = False
     if subcommand in {"--help", "-h"}:
         from rollback_portal.client.command_line import COMMANDS
 

@@ -1,4 +1,4 @@
-"""Installs missing packages into .venv, then runs the command. Run by path, before anything is installed."""
+"""Installs missing packages and bytecode, then runs the command. Run by path, before anything is installed."""
 
 import contextlib
 import fcntl
@@ -6,10 +6,12 @@ import hashlib
 import json
 import os
 import re
+import runpy
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from importlib.util import cache_from_source
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,6 +29,7 @@ LOCK_BY_COMMAND = {
     "test-compose": DEVELOPMENT_LOCK,
 }
 MODULE_BY_COMMAND = {"test-compose": "tests.compose"}  # the others are in rollback_portal.instance.commands
+SOURCE_PACKAGES = ("apps", "rollback_portal")
 PIP_ARGUMENTS = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
 PIP_FETCH_PATTERN = "(?:Collecting|Processing)"  # from an index, or from a directory
 PROGRESS_INTERVAL_SECONDS = 5.0  # when stderr is not a terminal
@@ -42,19 +45,31 @@ class InstallError(Exception):
 
 
 def main(command: str, arguments: list[str]) -> None:
-    """Install what `command` needs, then exec it. Exits with status 1 and a short message on failure."""
+    """Install what `command` needs, then run it. Exits with status 1 and a short message on failure."""
+    lock = LOCK_BY_COMMAND[command]
+    was_installed = is_satisfied(lock)
     try:
-        ensure_installed(LOCK_BY_COMMAND[command])
+        if not was_installed:
+            ensure_installed(lock)
+        ensure_compiled()
     except InstallError as error:
         sys.exit(f"bin/{command}: {error}")
     except KeyboardInterrupt:
         sys.exit("\nInstallation interrupted. It will restart on the next run.")
     python = str(VENV_DIR / "bin" / "python")
-    called_from = _get_working_directory()
+    os.environ["PORTAL_CALLED_FROM"] = _get_working_directory()
     os.chdir(ROOT)
-    env = {**os.environ, "PORTAL_CALLED_FROM": called_from}
+    # Let Python replace the bytecode of a module that changes. Otherwise every process would compile it again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    sys.dont_write_bytecode = False
     module = MODULE_BY_COMMAND.get(command, f"rollback_portal.instance.commands.{command}")
-    os.execve(python, [python, "-m", module, *arguments], env)  # noqa: S606
+    if command == "portal" and was_installed and _is_running_in_venv():
+        # A management command is short, so it gains noticeably from not starting another interpreter.
+        sys.path[0] = str(ROOT)  # in place of this script's directory
+        sys.argv[1:] = arguments
+        runpy.run_module(module, run_name="__main__", alter_sys=True)
+    else:
+        os.execv(python, [python, "-m", module, *arguments])  # noqa: S606
 
 
 def ensure_installed(lock: str) -> None:
@@ -72,6 +87,18 @@ def ensure_installed(lock: str) -> None:
         _run_pip(lock, lock_fd)
         IN_PROGRESS_MARKER.unlink()
         _record_installed(lock)
+
+
+def ensure_compiled() -> None:
+    """Compile the source on the first run in a writable checkout, as pip does for the packages that it installs."""
+    own_bytecode = Path(cache_from_source(__file__))  # Python does not write this when it runs the file as a script
+    if own_bytecode.exists():
+        return
+    nearest_dir = next(directory for directory in own_bytecode.parents if directory.exists())
+    if not os.access(nearest_dir, os.W_OK):
+        return
+    # The result is ignored: a module that could not be compiled here is compiled, or reported, when it is imported.
+    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *SOURCE_PACKAGES], cwd=ROOT, capture_output=True)
 
 
 def is_satisfied(lock: str) -> bool:
@@ -95,9 +122,13 @@ def _record_installed(lock: str) -> None:
     temp_path.replace(INSTALLED_FILE)
 
 
+def _is_running_in_venv() -> bool:
+    return Path(sys.prefix).resolve() == VENV_DIR.resolve()
+
+
 def _is_venv_usable() -> bool:
     """Return True if .venv has a working, recent enough Python. Removing the base interpreter breaks it."""
-    if Path(sys.prefix).resolve() == VENV_DIR.resolve():
+    if _is_running_in_venv():
         return True
     version_check = "import sys; sys.exit(sys.version_info < (3, 11))"
     try:

@@ -38,6 +38,7 @@ LOCAL_IMPORT_MODULES = {
     "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after django.setup()",
     "rollback_portal/command.py": "lazy imports keep command start-up fast",
+    "rollback_portal/instance/commands/portal.py": "a management command needs neither the client nor the runner",
     "rollback_portal/request_handling.py": "models can be imported only after django.setup()",
     "rollback_portal/management/commands/prepare.py": "the demo is loaded only on request",
 }

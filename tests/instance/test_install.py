@@ -6,6 +6,8 @@ import re
 import shutil
 import subprocess
 import sys
+import venv
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import pytest
@@ -123,3 +125,21 @@ def test_unwritable_checkout_gives_clear_error(clone: Path, tmp_path: Path) -> N
     result = run_demo(clone, {"PATH": os.environ["PATH"], "PYTHON": sys.executable})
     assert result.returncode == 1
     assert f"cannot create .venv: {clone} is not writable" in result.stderr
+
+
+def test_checkout_has_current_bytecode_although_the_caller_disables_it(clone: Path) -> None:
+    venv.create(clone / ".venv", symlinks=True)
+    digests = {install.RUNTIME_LOCK: install._hash_lock_file(install.RUNTIME_LOCK)}
+    (clone / ".venv" / install.INSTALLED_FILE.name).write_text(json.dumps(digests))
+    unused_module = clone / "apps" / "unused.py"
+    command_module = clone / "rollback_portal" / "instance" / "commands" / "portal.py"
+    for module in (unused_module, command_module):
+        module.parent.mkdir()
+        module.write_text("print('first')")
+    env = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1"}
+    assert subprocess.check_output([clone / "bin" / "portal"], env=env) == b"first\n"
+    assert Path(cache_from_source(str(unused_module))).exists()
+
+    command_module.write_text("print('changed')")
+    assert subprocess.check_output([clone / "bin" / "portal"], env=env) == b"changed\n"
+    assert b"changed" in Path(cache_from_source(str(command_module))).read_bytes()

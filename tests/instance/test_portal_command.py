@@ -1,9 +1,12 @@
 """What `bin/portal` does before it opens an instance."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from rollback_portal.client.command_line import COMMANDS
 from rollback_portal.client.exit_codes import EXIT_USAGE
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.commands import management_commands, portal
@@ -42,3 +45,13 @@ def test_cli_resolves_relative_paths_in_the_callers_directory(
     monkeypatch.chdir(tmp_path)  # unlike the checkout, it has no playbooks folder
     env = clean_env | {"PORTAL_URL": "http://127.0.0.1:1", "PORTAL_TOKEN": "rb_unused"}
     assert run_portal(env, "playbook", "push").returncode == EXIT_USAGE
+
+
+def test_launcher_imports_neither_the_client_nor_the_runner(clean_env: dict[str, str]) -> None:
+    script = f"import sys, {portal.__name__}; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", script], env=clean_env, text=True).split()
+    assert {"rollback_portal.client", "rollback_portal.runner", "django"}.isdisjoint(modules)
+
+
+def test_no_management_command_hides_a_remote_command() -> None:
+    assert [name for name in COMMANDS if management_commands.exists(name)] == []

@@ -1,10 +1,12 @@
 """The wheel installs one top-level package containing everything needed to run the product."""
 
 import re
+import shutil
 import subprocess
 import sys
 import zipfile
 from email.parser import Parser
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import pytest
@@ -76,11 +78,13 @@ def test_example_plugin_passes_its_own_tests_against_the_wheel(site_packages: Pa
     assert result.returncode == 0, result.stdout + result.stderr
 
 
-def test_example_is_printed_without_an_installation(site_packages: Path, tmp_path: Path) -> None:
-    env = {"PYTHONPATH": str(site_packages), "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
+def test_command_needs_no_installation_and_caches_bytecode(site_packages: Path, tmp_path: Path) -> None:
+    package = shutil.copytree(site_packages / "rollback_portal", tmp_path / "lib" / "rollback_portal")
+    env = {"PYTHONPATH": str(package.parent), "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
     command = [sys.executable, "-c", "from rollback_portal.command import main; main()", "examples", "kamal.sh"]
     result = subprocess.run(command, env=env, cwd=tmp_path, capture_output=True)
     assert result.stdout == (ROOT / "pipelines/script-hosting/kamal.sh").read_bytes(), result.stderr
+    assert Path(cache_from_source(str(package / "settings.py"))).exists()
 
 
 def test_wheel_requires_locked_versions(site_packages: Path) -> None:

@@ -1,13 +1,13 @@
 """bin/portal: runs management commands against an instance, whether it is running or stopped."""
 
 import os
+import runpy
 import sys
 import time
 from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from rollback_portal.client import command_line
 from rollback_portal.distribution import VERSION, format_command
 from rollback_portal.instance import children, environment, preparation, processes, restore, run_mode
 from rollback_portal.instance import keys as secret_keys
@@ -24,7 +24,6 @@ from rollback_portal.instance.terminal import (
     exit_with_error,
     translate_resource_errors,
 )
-from rollback_portal.runner import command_line as runner_command_line
 
 SIMULATORS_COMMAND = (children.PYTHON, "-m", "apps.providers.simulation")
 MANAGE_COMMAND = (children.PYTHON, "manage.py")
@@ -54,10 +53,15 @@ def main(arguments: list[str]) -> int:
         print(f"Rollback Portal {VERSION}")
         return 0
     subcommand = arguments[0] if arguments else ""
-    if subcommand in command_line.COMMANDS:
+    # The client and the runner are slow to import, and a management command needs neither.
+    if not management_commands.exists(subcommand) and subcommand in _list_remote_commands():
+        from rollback_portal.client import command_line
+
         _restore_working_directory()
         return command_line.main(arguments)
     if subcommand == "runner":
+        from rollback_portal.runner import command_line as runner_command_line
+
         _restore_working_directory()
         return runner_command_line.main(arguments[1:])
     if subcommand == "simulators":
@@ -76,6 +80,12 @@ def main(arguments: list[str]) -> int:
     return _run_on_instance(data_dir, command_args)
 
 
+def _list_remote_commands() -> list[str]:
+    from rollback_portal.client.command_line import COMMANDS
+
+    return list(COMMANDS)
+
+
 def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
     """Run a management command on the instance in `data_dir`, running or stopped, and return its exit code."""
     command_name = command_args[0]
@@ -88,23 +98,29 @@ def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
             with translate_resource_errors(data_dir.root), data_dir.locked("portal"):
                 return _run_on_stopped_instance(data_dir, command_args)
         except DataDirInUseError as in_use_error:
-            _exec_on_running_instance(data_dir, command_args, in_use_error)
+            instance_env = _wait_for_instance_env(data_dir, in_use_error)
+        return _run_on_running_instance(data_dir, command_args, instance_env)
     except LauncherError as error:
         exit_with_error("portal", error)
     except StopRequestedError:
         return 130  # the shell's exit code for Ctrl-C
 
 
-def _exec_on_running_instance(data_dir: DataDir, command_args: list[str], in_use_error: DataDirInUseError) -> NoReturn:
-    """Replace this process with the management command, using the running instance's environment variables."""
-    command_name = command_args[0]
-    instance_env = _wait_for_instance_env(data_dir, in_use_error)
+def _run_on_running_instance(data_dir: DataDir, command_args: list[str], instance_env: dict[str, str]) -> int:
+    """Run the management command with the instance's environment variables. Raises SystemExit if it fails.
+
+    It runs in this process, which has already imported much of what Django needs.
+    """
     called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
-    env = {**os.environ, **instance_env, "PORTAL_CALLED_FROM": called_from}
-    if command_name in COMMANDS_USING_PG_TOOLS:
+    os.environ.update(instance_env, PORTAL_CALLED_FROM=called_from)
+    if command_args[0] in COMMANDS_USING_PG_TOOLS:
         # Locating the Postgres binaries needs no secrets.
-        env["PATH"] = DatabaseServers(data_dir, secrets={}).build_search_path()
-    _exec((*MANAGE_COMMAND, *command_args), env)
+        os.environ.update(PATH=DatabaseServers(data_dir, secrets={}).build_search_path())
+    os.chdir(ROOT)
+    sys.path.insert(0, str(ROOT))
+    sys.argv[1:] = command_args
+    runpy.run_path("manage.py", run_name="__main__")
+    return 0
 
 
 def _restore_working_directory() -> None:
@@ -140,7 +156,7 @@ def _require_known_command(name: str) -> None:
     """Raise LauncherError for an unknown command, before any server is started."""
     if name.startswith("-") or management_commands.exists(name):
         return
-    launcher_commands = [*command_line.COMMANDS, "runner", "simulators"]
+    launcher_commands = [*_list_remote_commands(), "runner", "simulators"]
     suggestions = " or ".join(management_commands.suggest(name, launcher_commands))
     if suggestions:
         advice = f"Did you mean {suggestions}?"
