@@ -1,16 +1,19 @@
-"""Reads the CPU time that a running worker and its Postgres use (Linux)."""
+"""Reads the CPU time and memory that the processes of a running instance use (Linux)."""
 
 from __future__ import annotations
 
 import os
+import re
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 # Positions in /proc/PID/stat after the command name: utime, stime, and the same for children that have exited.
 CPU_FIELDS = slice(11, 15)
 PARENT_FIELD = 1
+PSS_RE = re.compile(r"^Pss: +(\d+) kB", re.MULTILINE)
 
 
 class CpuUsage(NamedTuple):
@@ -30,12 +33,30 @@ def measure_cpu(get_pid: Callable[[str], int], seconds: float) -> CpuUsage:
 
 def read_tree_cpu_seconds(pid: int) -> float:
     """Return the CPU time of a process and its children, including those that have exited."""
-    ticks = 0
+    stats = _read_process_stats()
+    members = [fields for member, fields in stats.items() if pid in (member, int(fields[PARENT_FIELD]))]
+    return sum(sum(map(int, fields[CPU_FIELDS])) for fields in members) / os.sysconf("SC_CLK_TCK")
+
+
+def read_tree_pss_megabytes(pid: int) -> float:
+    """Return the proportional set size of a process and all its descendants, in which shared pages count once.
+
+    Pages that are shared with other processes, such as the libraries of a second instance, count only in part.
+    """
+    parents = {member: int(fields[PARENT_FIELD]) for member, fields in _read_process_stats().items()}
+    pending, kilobytes = [pid], 0
+    while pending:
+        member = pending.pop()
+        pending += [child for child, parent in parents.items() if parent == member]
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
+            kilobytes += sum(map(int, PSS_RE.findall(Path(f"/proc/{member}/smaps_rollup").read_text())))
+    return kilobytes / 1024
+
+
+def _read_process_stats() -> dict[int, list[str]]:
+    """Return the fields of /proc/PID/stat after the command name, by PID."""
+    stats = {}
     for path in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            fields = path.read_text().rpartition(")")[2].split()
-        except (FileNotFoundError, ProcessLookupError):
-            continue  # it has exited, and now counts towards its parent
-        if str(pid) in (path.parent.name, fields[PARENT_FIELD]):
-            ticks += sum(map(int, fields[CPU_FIELDS]))
-    return ticks / os.sysconf("SC_CLK_TCK")
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has exited, and now counts towards its parent
+            stats[int(path.parent.name)] = path.read_text().rpartition(")")[2].split()
+    return stats

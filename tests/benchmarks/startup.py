@@ -6,7 +6,6 @@ Each round also runs `manage.py check` in an empty Django project, and the resul
 from __future__ import annotations
 
 import argparse
-import compileall
 import os
 import time
 from collections.abc import Callable, Iterator
@@ -17,11 +16,11 @@ from typing import NamedTuple
 
 import httpx
 
-from rollback_portal.instance.data_dir import ROOT
 from tests.benchmarks.baseline import empty_project, read_children_cpu_seconds
 from tests.stories.demo import Instance, running_instance
 
 START_ROUNDS, COMMAND_ROUNDS, PAGE_ROUNDS, REQUESTS_PER_ROUND = 3, 5, 3, 7
+TARGET_UNITS = {"First `bin/up`": 20, "`token create`": 3.2, "Overview page": 0.27, "Incident page": 0.23}  # elapsed
 USER = "incident-commander@motion-mavericks.example"
 COMMANDS = {
     "`token create`": ("token", "create", "--user", USER, "--name", "Benchmark"),
@@ -91,7 +90,8 @@ def measure_row(name: str, measure: Callable[[], Timing], rounds: int, run_check
     unit_seconds = median(unit for unit, _ in samples)
     wall_units = median(timing.wall_seconds / unit for unit, timing in samples)
     cpu_units = median(timing.cpu_seconds / unit for unit, timing in samples)
-    return f"| {name} | {wall_units:.3g} | {cpu_units:.3g} | {unit_seconds:.2f} | {os.getloadavg()[0]:.1f} |"
+    target = TARGET_UNITS.get(name, "None")
+    return f"| {name} | {wall_units:.3g} | {cpu_units:.3g} | {target} | {unit_seconds:.2f} | {os.getloadavg()[0]:.1f} |"
 
 
 def measure_first_start(run_check: Callable[[], float]) -> Iterator[str]:
@@ -121,9 +121,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.startup", description=__doc__)
     parser.add_argument("--only", choices=BENCHMARKS, help="run one benchmark")
     only = parser.parse_args().only
-    for package in ("apps", "rollback_portal"):  # as pip does for an installed package, including Django
-        compileall.compile_dir(ROOT / package, quiet=1)
-    print("| Measure | Elapsed (units) | CPU (units) | Unit (s) | Load |\n|---|---|---|---|---|")
+    print("| Measure | Elapsed (units) | CPU (units) | Target (units) | Unit (s) | Load |\n|---|---|---|---|---|---|")
     with empty_project() as run_check:
         for name in [only] if only else BENCHMARKS:
             for row in BENCHMARKS[name](run_check):
