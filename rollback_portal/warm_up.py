@@ -8,7 +8,6 @@ import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-import holidays
 from django.template import engines
 from django.urls import get_resolver
 
@@ -31,7 +30,7 @@ def _pause_garbage_collection() -> Iterator[None]:
 
 @_pause_garbage_collection()
 def warm_up(*module_names: ModuleName) -> None:
-    """Load hooks, URLs, template libraries, time zones, holidays, providers and shipped playbooks. Runs no queries.
+    """Load hooks, URLs, template libraries, time zones, providers and shipped playbooks. Runs no queries.
 
     `module_names` are the apps' modules that only this kind of process needs.
     """
@@ -40,6 +39,5 @@ def warm_up(*module_names: ModuleName) -> None:
     get_resolver().reverse_dict  # noqa: B018  (the property imports every view and compiles the patterns)
     engines.all()
     get_zone_names()
-    holidays.list_supported_countries(include_aliases=False)  # imports one module per country
     catalogue.get_installed_catalogue()
     load_built_in()

@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 
 import holidays
 from django.db import transaction
+from holidays.registry import EntityLoader
 
 from apps.accounts.actors import Actor
 from apps.accounts.events import WORKING_DAYS_SET
@@ -144,9 +145,10 @@ def _get_public_holidays(region: str) -> holidays.HolidayBase:
     """Return the public holidays of “AU” or “AU-VIC” for any year. Raises InvalidInputError for an unknown region."""
     match = REGION_RE.fullmatch(region)
     country, subdivision = match.groups() if match else ("", None)
-    subdivisions = holidays.list_supported_countries(include_aliases=False).get(country)
-    if subdivisions is None:
+    # `list_supported_countries()` would import every country's calendar, which takes 10 MB.
+    if country not in EntityLoader.get_country_codes(include_aliases=False):
         raise InvalidInputError("Enter a two-letter country code, such as AU, GB or US.", field="region")
+    subdivisions = holidays.country_holidays(country).subdivisions
     if subdivision and subdivision not in subdivisions:
         valid_regions = ", ".join(f"{country}-{code}" for code in subdivisions) or "none"
         raise InvalidInputError(f"Unknown region. Available regions for {country}: {valid_regions}.", field="region")
