@@ -6,11 +6,16 @@ import os
 import django
 from django.conf import settings
 
-from rollback_portal import thread_watchdog
+from rollback_portal import start_gate, thread_watchdog
 from rollback_portal.environment import require_strong_secret_key
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 require_strong_secret_key(settings.SECRET_KEY, allow_weak=settings.DEBUG or settings.MODE == "demo")
+
+# Keep two connections open: a new one must plan its statements again, which slows down the pages that it serves.
+pool_options = settings.DATABASES["default"]["OPTIONS"]["pool"]
+if isinstance(pool_options, dict):  # DATABASE_URL may have replaced the options with `?pool=false`
+    pool_options["min_size"] = 2
 
 django.setup(set_prefix=False)
 
@@ -22,3 +27,4 @@ warm_up("pages")
 gc.freeze()  # exclude what the warm-up loaded from garbage collection
 thread_watchdog.install()
 application = ThreadPoolHandler()
+start_gate.wait_for_release()

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 import django
 from celery import signals
+from django.conf import settings
 
 from apps.core.celery import app
-from rollback_portal import thread_watchdog
+from rollback_portal import start_gate, thread_watchdog
 
 if TYPE_CHECKING:
     from celery.apps.worker import Worker
@@ -52,7 +53,9 @@ def start_polling(**_: object) -> None:
     from rollback_portal import worker_watchdog
     from rollback_portal.warm_up import warm_up
 
+    settings.SERVES_API = False
     warm_up("tasks")
+    start_gate.wait_for_release()
     poller = Poller()
     poller.start()
     worker_watchdog.start(poller)

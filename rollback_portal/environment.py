@@ -262,7 +262,8 @@ def build_database_config(url: str) -> dict[str, Any]:
 
     # The pool must fit a worker's dozen concurrent runs, their lease renewal threads and its periodic tasks.
     # Reconnection backs off exponentially until `reconnect_timeout`, so a short one speeds up recovery from an outage.
-    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 60}
+    # The pool closes only one spare connection per `max_idle` seconds, and each takes several megabytes in Postgres.
+    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 15}
     options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
     options.setdefault("connect_timeout", 5)
     server_options = (

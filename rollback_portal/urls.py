@@ -5,7 +5,6 @@ from django.urls import URLPattern, URLResolver, include, path
 
 from apps.rollbacks.views.local_reports import receive_local_rollback
 from rollback_portal import client_zipapp, health, sidebar, webhooks
-from rollback_portal.api import get_api_urls
 from rollback_portal.gallery import gallery
 from rollback_portal.metrics import metrics
 
@@ -29,7 +28,6 @@ urlpatterns: list[URLPattern | URLResolver] = [
         {"provider": "pagerduty_events"},
         name="pagerduty_enqueue",
     ),
-    path("api/v1/", get_api_urls()),
     path("accounts/", include("apps.accounts.sign_in.urls")),
     path("", include("apps.accounts.urls")),
     path("", include("apps.providers.urls")),
@@ -56,6 +54,10 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("start/", include("apps.getting_started.urls")),
     path("", include("apps.accounts.audit_log.urls")),
 ]
+if settings.SERVES_API:
+    from rollback_portal.api import get_api_urls
+
+    urlpatterns.insert(0, path("api/v1/", get_api_urls()))
 if settings.MODE == "demo":
     urlpatterns.append(path("demo/", include("apps.demo.urls")))
 if settings.DEBUG or settings.MODE == "demo":

@@ -13,6 +13,8 @@ from rollback_portal.instance.privileges import DatabaseUser
 
 PYTHON = sys.executable
 WORKER_THREADS = 4  # concurrent rollbacks per worker
+# glibc gives threads up to eight heaps per core, each of which keeps freed memory. Under the GIL, two are enough.
+MALLOC_DEFAULTS = {"MALLOC_ARENA_MAX": "2"}
 RUNNER_FINAL_EXIT_CODES = (2, 3)  # misconfigured, revoked
 
 
@@ -83,7 +85,12 @@ def build_runner(data_dir: DataDir) -> ChildSpec:
 
 
 def build_prepare(
-    env: Mapping[str, str], *, demo: bool, single_node: bool = False, stdout_path: Path | None = None
+    env: Mapping[str, str],
+    *,
+    demo: bool,
+    single_node: bool = False,
+    setup_link: bool = False,
+    stdout_path: Path | None = None,
 ) -> ChildSpec:
     """Return the process spec of the idempotent `prepare` command: migrations, grants, playbooks and any demo data.
 
@@ -95,12 +102,14 @@ def build_prepare(
         options.append("--demo")
     if single_node:
         options.append("--single-node")
+    if setup_link:
+        options.append("--setup-link")
     return ChildSpec("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=stdout_path)
 
 
-def build_setup_link(data_dir: DataDir, env: Mapping[str, str]) -> ChildSpec:
+def build_setup_link(env: Mapping[str, str], *, stdout_path: Path) -> ChildSpec:
     """Specify the one-off command that prints the setup link if there is no administrator yet."""
-    return ChildSpec("setup-link", (PYTHON, "manage.py", "setup-link"), env, output=data_dir.run / "setup-link.txt")
+    return ChildSpec("setup-link", (PYTHON, "manage.py", "setup-link"), env, output=stdout_path)
 
 
 def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpec:
@@ -109,7 +118,7 @@ def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpe
     server_options = ("--timeout-graceful-shutdown", "3", "--no-access-log")
     command = (PYTHON, "-m", "uvicorn", "rollback_portal.asgi:application", *bind_options, *server_options)
     lame_duck_seconds = float(env.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)  # time to keep serving after a stop signal
-    return ChildSpec("web", command, _without_owner_url(env), lame_duck_seconds=lame_duck_seconds)
+    return ChildSpec("web", command, _build_server_env(env), lame_duck_seconds=lame_duck_seconds)
 
 
 def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
@@ -119,11 +128,10 @@ def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
     node_options = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
     command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool_options, *node_options)
     liveness_file = DataDir(Path(env["PORTAL_DATA_DIR"])).run / f"{name}.alive"
-    # Withhold the table owner's database URL, so that a worker cannot alter the schema.
-    worker_env = {**_without_owner_url(env), "WORKER_LIVENESS_FILE": str(liveness_file)}
+    worker_env = {**_build_server_env(env), "WORKER_LIVENESS_FILE": str(liveness_file)}
     return ChildSpec(name, command, worker_env, parent_death_signal=SIGKILL, liveness_file=liveness_file)
 
 
-def _without_owner_url(env: Mapping[str, str]) -> dict[str, str]:
-    """Remove the table owner's URL: processes that serve requests or run steps must not alter the schema."""
-    return {name: value for name, value in env.items() if name != OWNER_URL_VARIABLE}
+def _build_server_env(env: Mapping[str, str]) -> dict[str, str]:
+    """Return the web server's or a worker's variables. Neither gets the table owner's URL, which could alter tables."""
+    return MALLOC_DEFAULTS | {name: value for name, value in env.items() if name != OWNER_URL_VARIABLE}

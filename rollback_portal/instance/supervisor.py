@@ -10,6 +10,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 from types import FrameType
+from typing import IO
 
 from rollback_portal.instance import children, privileges, processes
 from rollback_portal.instance.children import ChildSpec
@@ -43,6 +44,12 @@ class SupervisedChild:
     @property
     def is_alive(self) -> bool:
         return self.process is not None and self.process.poll() is None
+
+    @property
+    def gate(self) -> IO[bytes] | None:
+        """The pipe on which a held process waits, or None if it was never held or has been released."""
+        pipe = self.process.stdin if self.process else None
+        return pipe if pipe and not pipe.closed else None
 
     @property
     def next_action_at(self) -> float | None:
@@ -98,13 +105,20 @@ class Supervisor:
 
     # --- starting and waiting ---------------------------------------------------------------
 
-    def start(self, child: ChildSpec) -> None:
-        """Start a child and supervise it from now on."""
+    def start(self, child: ChildSpec, *, held: bool = False) -> None:
+        """Start a child and supervise it from now on. A `held` child waits at its start gate for `release_held()`."""
         supervised = SupervisedChild(child, LogFile(self._data_dir.log, child.name))
         self._children[child.name] = supervised
-        self._spawn(supervised)
+        self._spawn(supervised, held=held)
 
-    def _spawn(self, supervised: SupervisedChild) -> None:
+    def release_held(self) -> None:
+        """Let the held children continue. They are not held again when they are restarted."""
+        for supervised in self._children.values():
+            if gate := supervised.gate:
+                with contextlib.suppress(BrokenPipeError), gate:  # the child has exited, which `wait_for` reports
+                    gate.write(b"\n")
+
+    def _spawn(self, supervised: SupervisedChild, *, held: bool = False) -> None:
         """Start the child's process, reset its restart and liveness state, and write its PID file."""
         child = supervised.child
         os_user = child.runner
@@ -117,8 +131,8 @@ class Supervisor:
             supervised.process = subprocess.Popen(
                 child.command,
                 cwd=working_dir,
-                env=dict(child.env),
-                stdin=subprocess.DEVNULL,
+                env={**child.env, "PORTAL_START_HELD": "1"} if held else dict(child.env),
+                stdin=subprocess.PIPE if held else subprocess.DEVNULL,
                 stdout=output_fd or log,  # most children have no output file of their own
                 stderr=log,
                 start_new_session=True,  # only we get Ctrl-C, so we control the stop order
@@ -145,10 +159,6 @@ class Supervisor:
     def run_once(self, child: ChildSpec) -> None:
         """Run a child to completion. Raises LauncherError with its output if it fails."""
         self.start(child)
-        self.wait_for_exit(child)
-
-    def wait_for_exit(self, child: ChildSpec) -> None:
-        """Wait for a started child to exit. Raises LauncherError with its output if it fails."""
         supervised = self._children[child.name]
         while supervised.is_alive:
             self._wait_for_signal(1.0)
@@ -269,6 +279,9 @@ class Supervisor:
     def _stop_all(self) -> None:
         """Stop the children in stages, from the application to Postgres, killing those that do not exit in time."""
         deadline = time.monotonic() + SHUTDOWN_TIMEOUT_SECONDS
+        for supervised in self._children.values():
+            if supervised.process and supervised.gate:
+                supervised.process.kill()  # it has taken no work, and may not handle a gentler signal while it waits
         for stage in range(len(children.SHUTDOWN_STAGES)):
             members = [member for member in self._children.values() if member.is_alive and _get_stage(member) == stage]
             # Extend the overall deadline by the time that a child keeps serving after its stop signal (lame duck).

@@ -1,5 +1,6 @@
 """Django's command dispatcher, extended to warm up before a command that writes to the database."""
 
+from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 
 # These load nothing inside a transaction, so they start faster without the warm-up; tests/instance/test_warm_up.py
@@ -21,6 +22,8 @@ class PortalUtility(ManagementUtility):
         is_help_command = self.argv[1] != subcommand  # as in `manage.py help SUBCOMMAND`
         has_help_option = "--help" in self.argv or "-h" in self.argv
         wants_help = is_help_command or has_help_option
+        if needs_warm_up or subcommand == "prepare":  # which warms up itself
+            settings.SERVES_API = False
         if needs_warm_up and not wants_help:
             from rollback_portal.warm_up import warm_up  # imports models, so it needs django.setup()
 

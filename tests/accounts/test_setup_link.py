@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 from io import StringIO
+from typing import Any
 
 import pytest
 import time_machine
@@ -17,6 +18,11 @@ from apps.accounts.permissions import may
 from tests.accounts.support.set_up import FORM, create_setup_path
 
 pytestmark = pytest.mark.django_db
+
+
+def test_setup_link_includes_the_base_path(settings: Any) -> None:
+    settings.BASE_PATH = "/portal"
+    assert create_setup_path().startswith("/portal/set-up/")
 
 
 def test_setup_link_creates_and_signs_in_first_admin() -> None:

@@ -1,7 +1,9 @@
 """When the database has to be prepared again."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -12,6 +14,8 @@ from rollback_portal.instance import preparation
 from rollback_portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
 from rollback_portal.pooler_check import open_raw_connection
 from tests.instance.watching import eventually
+from tests.simulators import send_request
+from tests.stories.demo import Instance, running_instance
 
 WAITING_LOCKS_SQL = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted
                 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"""
@@ -89,3 +93,20 @@ def test_database_from_intermediate_version_is_rejected(db: None) -> None:
     MigrationRecorder.Migration.objects.filter(app="incidents", name="0008_what_an_organisation_says").delete()
     with pytest.raises(CommandError, match=r"Nothing was changed\. Start the previous version first"):
         require_upgradable_schema("default")
+
+
+def read_setup_url(portal: Instance) -> str:
+    """Wait for the launcher's ready message and return the setup link in it."""
+    eventually(lambda: "Ctrl-C" in portal.output_path.read_text(), description="the ready message")
+    (url,) = re.findall(r"http://\S+/set-up/\S+", portal.output_path.read_text())
+    return str(url)
+
+
+@pytest.mark.slow
+def test_every_start_before_setup_prints_a_new_link() -> None:
+    with running_instance(partial(Instance, "up")) as portal:
+        first_url = read_setup_url(portal)
+        assert send_request(first_url).status == 200
+        portal.stop()
+        portal.start()  # skips `prepare`
+        assert [send_request(url).status for url in (read_setup_url(portal), first_url)] == [200, 404]

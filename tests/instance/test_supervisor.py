@@ -17,6 +17,13 @@ from rollback_portal.instance.terminal import LauncherError, translate_resource_
 from tests.instance.watching import SupervisorProcess, eventually, has_exited, wait_for_pid
 
 CHILD_NAMES = ("postgres", "valkey", "simulators", "web", "worker")
+GATED_SCRIPT = """
+import pathlib, sys
+from rollback_portal import start_gate
+print("up", flush=True)
+start_gate.wait_for_release()
+pathlib.Path(sys.argv[1]).touch()
+"""
 
 
 def has_started(data_paths: DataDir, name: str) -> bool:
@@ -184,3 +191,44 @@ def test_large_log_is_rotated_while_process_runs(data_dir: Path, clean_env: dict
         assert web_log.read_text() == "more\n"
         assert web_log.with_suffix(".log.1").stat().st_size > MAX_LOG_BYTES
         assert wait_for_pid(supervisor.data_dir, "web") == old_pid
+
+
+def build_gated_child(marker: Path, env: dict[str, str]) -> ChildSpec:
+    """Return a child that creates `marker` once it has passed its start gate."""
+    return ChildSpec("web", (sys.executable, "-c", GATED_SCRIPT, str(marker)), env)
+
+
+def test_held_child_continues_only_when_released(data_paths: DataDir, clean_env: dict[str, str]) -> None:
+    marker = data_paths.root / "passed"
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(build_gated_child(marker, clean_env), held=True)
+        eventually(lambda: has_started(data_paths, "web"))
+        assert not marker.exists()
+        supervisor.release_held()
+        eventually(marker.exists)
+
+
+def test_held_child_is_stopped_without_passing_its_gate(data_paths: DataDir, clean_env: dict[str, str]) -> None:
+    marker = data_paths.root / "passed"
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(build_gated_child(marker, clean_env), held=True)
+        pid = wait_for_pid(data_paths, "web")
+        eventually(lambda: has_started(data_paths, "web"))
+    assert has_exited(pid)
+    assert not marker.exists()
+
+
+def test_held_child_exits_if_the_launcher_dies(tmp_path: Path, clean_env: dict[str, str]) -> None:
+    child = build_gated_child(tmp_path / "passed", {**clean_env, "PORTAL_START_HELD": "1"})
+    result = subprocess.run(child.command, env=child.env, input=b"", capture_output=True)  # the pipe is closed
+    assert result.returncode == 1
+    assert not (tmp_path / "passed").exists()
+
+
+def test_exit_of_held_child_is_reported_after_the_release(data_paths: DataDir) -> None:
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(ChildSpec("web", ("/bin/sh", "-c", "exit 3"), {}), held=True)
+        eventually(lambda: has_exited(wait_for_pid(data_paths, "web")))
+        supervisor.release_held()
+        with pytest.raises(LauncherError, match="web exited with code 3"):
+            supervisor.wait_for("the portal", lambda: False, timeout=60, required_children=("web",))

@@ -14,7 +14,7 @@ from rollback_portal.instance.databases.servers import DatabaseServers
 from tests.instance.watching import SupervisorProcess
 
 COMMANDS = (
-    "prepare",
+    "prepare --setup-link",
     "setup-link",
     "prepare --demo",
     "freeze --all --user admin@pulse.example --reason test",
@@ -24,6 +24,8 @@ COMMANDS = (
     "audit verify",
     "backup {directory}/backup.tar",
 )
+# One country's calendar loads in milliseconds, whereas preloading all of them would cost every process 10 MB.
+HOLIDAY_MODULE_PREFIXES = ("holidays.", "dateutil.easter")
 START_WORKER = """
 from unittest.mock import patch
 import django
@@ -65,7 +67,8 @@ def test_commands_import_nothing_inside_a_transaction(
             probe = [sys.executable, "-m", "tests.instance.import_probe", report, *arguments]
             result = subprocess.run(probe, cwd=ROOT, env=env, capture_output=True, text=True)
             assert result.returncode == 0, result.stderr
-            imports[command] = json.loads(report.read_text())
+            modules = json.loads(report.read_text())
+            imports[command] = [name for name in modules if not name.startswith(HOLIDAY_MODULE_PREFIXES)]
     assert {command: modules for command, modules in imports.items() if modules} == {}
 
 
@@ -76,6 +79,7 @@ def test_commands_import_nothing_inside_a_transaction(
 )
 def test_servers_load_lazy_modules_before_they_take_work(start: str, needed: str, unneeded: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
-    lazy_modules = {"rollback_portal.urls", "apps.providers.adapters.twilio.provider", "holidays.countries"}
+    lazy_modules = {"rollback_portal.urls", "apps.providers.adapters.twilio.provider"}
     assert {*lazy_modules, "apps.rollbacks.hooks", f"apps.rollbacks.{needed}"} - set(modules) == set()
     assert f"apps.rollbacks.{unneeded}" not in modules
+    assert ("rollback_portal.api" in modules) is (start == START_WEB)

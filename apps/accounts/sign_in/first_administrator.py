@@ -8,12 +8,12 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.db import transaction
-from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, SetUpLink
 from apps.accounts.standard_roles import ADMINISTRATOR
+from apps.core.base_path import with_base_path
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.timeline.audit_log import SYSTEM
 
@@ -27,11 +27,11 @@ def create_link() -> str:
             "No setup link was created because an organisation already exists. Ask its administrator for an invitation."
         )
     secret = secrets.token_urlsafe(32)
-    path = reverse("accounts:setup", args=[secret])  # may import the URLconf, which is too slow for a transaction
     with transaction.atomic():
         SetUpLink.objects.filter(used_at=None).delete()
         SetUpLink.objects.create(secret_hash=_hash_secret(secret), expires_at=timezone.now() + LINK_LIFETIME)
-    return settings.BASE_URL + path
+    # `reverse()` would import every view, which takes longer than the rest of the command.
+    return settings.BASE_URL + with_base_path(f"/set-up/{secret}/")
 
 
 def get_valid_link(secret: str) -> SetUpLink:

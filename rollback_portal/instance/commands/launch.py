@@ -107,26 +107,33 @@ class Startup:
 
     def run(self) -> None:
         """Start everything in dependency order, then print how to sign in."""
-        if self._is_demo:
-            self._start_simulators()
         for name in external_servers.list_configured():
             print_message(f"  Using the external server in {name}")
-        if names := self._servers.embedded_names:  # the database servers that the launcher runs itself
+        if self._servers.embedded_names:
             self._servers.ensure_binaries()
-            with timed_step(f"Starting {' and '.join(names)}"):
-                self._servers.start(self._supervisor)
         self._env |= self._servers.get_urls()
         if self._is_demo:
-            self._wait_for_simulators()
-        self._prepare_database()
+            self._start_simulators()
+            self._start_databases()
+            self._wait_for_simulators()  # their addresses are part of the application's settings
+            self._preload_application()
+        else:
+            self._preload_application()
+            self._start_databases()
+        setup_url = self._prepare_database()
 
         # Save the configuration for management commands that run in another shell.
         environment.save_listen_address(self._data_dir.listen_address, self._listen_address)
         environment.save(self._data_dir.environment, _select_product_env(self._env))
-        setup_url = self._start_web_and_workers()
+        self._start_application()
         if self._is_demo:
             self._start_runner()
         self._print_ready_message(setup_url)
+
+    def _start_databases(self) -> None:
+        if names := self._servers.embedded_names:  # the database servers that the launcher runs itself
+            with timed_step(f"Starting {' and '.join(names)}"):
+                self._servers.start(self._supervisor)
 
     def _start_runner(self) -> None:
         """Start the runner that the demo data enrolled, if any. The portal's URL may have changed since then."""
@@ -155,43 +162,59 @@ class Startup:
             allowed_hosts.insert(0, configured_hosts)
         self._env["OUTBOUND_ALLOW"] = ",".join(allowed_hosts)
 
-    def _prepare_database(self) -> None:
-        """Run the `prepare` command to set up the database, unless the fingerprint of its inputs is unchanged."""
+    def _prepare_database(self) -> str:
+        """Run `prepare`, unless the fingerprint of its inputs is unchanged. Return the setup URL, if there is one."""
+        needs_setup = not self._is_demo and not self._data_dir.was_set_up.exists()
         fingerprint = self._servers.compute_fingerprint(self._env)  # None for an external database: always prepare it
         if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
-            return
+            return self._create_setup_link() if needs_setup else ""
         description = "Preparing the database and demo data" if self._is_demo else "Preparing the database"
         single_node = self._servers.embeds_database  # no other machine can use an embedded database
         output_path = self._data_dir.run / "prepared.txt"
+        prepare = children.build_prepare(
+            self._env, demo=self._is_demo, single_node=single_node, setup_link=needs_setup, stdout_path=output_path
+        )
         with timed_step(description):
-            self._supervisor.run_once(
-                children.build_prepare(self._env, demo=self._is_demo, single_node=single_node, stdout_path=output_path)
-            )
+            self._supervisor.run_once(prepare)
+        output = environment.load(output_path)
         if not single_node:
-            # Adopt the shared database's instance ID, which `prepare` prints. Cookie names include it, so all machines
-            # must use the same one.
-            self._env["PORTAL_INSTANCE"] = environment.load(output_path)["PORTAL_INSTANCE"]
+            # Adopt the shared database's instance ID. Cookie names include it, so all machines must use the same one.
+            self._env["PORTAL_INSTANCE"] = output["PORTAL_INSTANCE"]
         if fingerprint:
             preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
+        return output.get("SETUP_URL", "")
 
-    def _start_web_and_workers(self) -> str:
-        """Start the web server and workers and wait until they are ready. Return the setup URL, if there is one."""
-        setup_link_child = children.build_setup_link(self._data_dir, self._env)  # a process that prints the setup URL
-        needs_setup = not self._is_demo and not self._data_dir.was_set_up.exists()
+    def _create_setup_link(self) -> str:
+        """Return a new setup URL, or an empty string if an organisation exists."""
+        output_path = self._data_dir.run / "setup-link.txt"
+        with timed_step("Checking whether setup is complete"):
+            self._supervisor.run_once(children.build_setup_link(self._env, stdout_path=output_path))
+        return output_path.read_text().strip()
+
+    def _preload_application(self) -> None:
+        """Let the web server and the first worker load their code while the embedded database is prepared."""
+        if self._servers.embeds_database:  # otherwise they need the instance ID that `prepare` reads from the database
+            self._start_web_and_first_worker(held=True)
+
+    def _start_web_and_first_worker(self, *, held: bool) -> None:
+        self._supervisor.start(children.build_web(self._listen_address, self._env), held=held)
+        self._supervisor.start(children.build_worker(1, self._env), held=held)
+
+    def _start_application(self) -> None:
+        """Start or release the web server and workers, and wait until they are ready."""
         with timed_step("Starting the web server and workers"):
-            self._supervisor.start(children.build_web(self._listen_address, self._env))
-            for number in range(1, self._options.workers + 1):
+            if self._servers.embeds_database:
+                self._supervisor.release_held()
+            else:
+                self._start_web_and_first_worker(held=False)
+            for number in range(2, self._options.workers + 1):
                 self._supervisor.start(children.build_worker(number, self._env))
-            if needs_setup:
-                self._supervisor.start(setup_link_child)
-                self._supervisor.wait_for_exit(setup_link_child)
             self._supervisor.wait_for(
                 "the portal",
                 lambda: readiness.is_ready(self._listen_address),
                 timeout=READY_TIMEOUT_SECONDS,
                 required_children=("web", "worker"),
             )
-        return _read_first_line(setup_link_child.output) if needs_setup else ""
 
     def _print_ready_message(self, setup_url: str) -> None:
         """Print how to sign in or complete setup, and warn if rollbacks cannot run."""
@@ -235,8 +258,3 @@ def _select_product_env(env: dict[str, str]) -> dict[str, str]:
         if is_set_by_launcher or is_read_by_product:
             selected[name] = value
     return selected
-
-
-def _read_first_line(path: Path | None) -> str:
-    lines = path.read_text().split() if path and path.exists() else []
-    return lines[0] if lines else ""

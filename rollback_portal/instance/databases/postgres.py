@@ -27,6 +27,7 @@ SETTINGS = {
     "io_method": "sync",  # no read-ahead workers: the data fits in memory
     "autovacuum_max_workers": "2",
     "max_worker_processes": "4",
+    "max_logical_replication_workers": "0",  # saves the process that would launch them
     "timezone": "UTC",
     "log_timezone": "UTC",
     "log_checkpoints": "off",

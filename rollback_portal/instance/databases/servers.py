@@ -5,6 +5,7 @@ import re
 import shutil
 import tempfile
 from collections.abc import Mapping
+from functools import cached_property
 from importlib.metadata import version
 from pathlib import Path
 
@@ -32,7 +33,6 @@ class DatabaseServers:
             self._user = privileges.get_database_user(data_dir.databases)
         else:
             self._user = DatabaseUser()
-        self._socket_dir: Path | None = None
 
     @property
     def embedded_names(self) -> list[str]:
@@ -60,8 +60,7 @@ class DatabaseServers:
             return
         database_dir = privileges.ensure_database_dir(self._data_dir.databases, self._user)
         bin_dir = self.ensure_binaries()
-        socket_dir = self._create_socket_dir()
-        self._socket_dir = socket_dir
+        socket_dir = self._socket_dir
 
         # Start both servers before waiting for either, so that they start concurrently.
         starts_valkey = self.embeds_broker and broker
@@ -100,12 +99,12 @@ class DatabaseServers:
         supervisor.start(children.build_valkey(command, postgres.MINIMAL_ENV, self._user, socket_dir))
 
     def get_urls(self) -> dict[str, str]:
-        """Return whichever of DATABASE_URL, DATABASE_OWNER_URL and REDIS_URL are available."""
+        """Return whichever of DATABASE_URL, DATABASE_OWNER_URL and REDIS_URL are available, even before `start`."""
         names = ("DATABASE_URL", environment.OWNER_URL_VARIABLE, "REDIS_URL")
         urls = {name: os.environ[name] for name in names if os.environ.get(name)}
-        if self._socket_dir and self.embeds_database:
+        if self.embeds_database:
             urls |= environment.build_database_urls(self._socket_dir, self._secrets)
-        if self._socket_dir and self.embeds_broker:
+        if self.embeds_broker:
             urls |= environment.build_valkey_url(self._socket_dir)
         return urls
 
@@ -123,8 +122,9 @@ class DatabaseServers:
         orm_versions = [version(name) for name in ("django", "psycopg")]  # they generate the database functions
         return preparation.compute_fingerprint([cluster_id, *setting_values, *orm_versions])
 
-    def _create_socket_dir(self) -> Path:
-        """Create a directory with a short, simple path, because socket paths are limited in length."""
+    @cached_property
+    def _socket_dir(self) -> Path:
+        """A directory that is created on first use. Its path is short and simple, as socket paths are limited."""
         marker_file = self._data_dir.run / "sockets"
         delete_socket_dir(self._data_dir)
         socket_dir = Path(tempfile.mkdtemp(prefix="portal-", dir=_choose_temp_dir(self._user)))

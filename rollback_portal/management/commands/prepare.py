@@ -14,6 +14,7 @@ from django.db import connections
 from django.db.migrations.loader import MigrationLoader
 
 from apps.accounts.models import Organisation
+from apps.accounts.sign_in import first_administrator
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import people
 from apps.playbooks.shipped import publish_applicable
@@ -26,7 +27,7 @@ from rollback_portal.warm_up import warm_up
 
 
 class Command(BaseCommand):
-    """`prepare [--demo] [--new-keys] [--single-node]`. Idempotent, and safe while an older version is running."""
+    """`prepare [--demo] [--new-keys] [--single-node] [--setup-link]`. Idempotent; an older version may be running."""
 
     help = (
         "Run migrations as the owner role, grant privileges to the application role, and install the default "
@@ -43,6 +44,7 @@ class Command(BaseCommand):
             action="store_true",
             help="single-machine database: adopt this machine's keys and instance name",
         )
+        parser.add_argument("--setup-link", action="store_true", help="print a setup link if no organisation exists")
         parser.add_argument("--alone", action="store_true", dest="single_node", help="deprecated; use --single-node")
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
@@ -58,6 +60,8 @@ class Command(BaseCommand):
             require_matching_mode(owner_alias, demo=options["demo"])
             require_known_keys(owner_alias, keys_changed=new_keys)
             self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
+        if options["setup_link"] and not Organisation.objects.exists():
+            self.stdout.write(f"SETUP_URL={first_administrator.create_link()}")
 
     def _prepare(self, owner_alias: str, *, demo: bool, new_keys: bool, single_node: bool) -> None:
         """Migrate the schema, register this machine's keys, and install the default playbooks and rules."""
