@@ -20,6 +20,7 @@ from django.db.models.functions import Now
 
 from apps.checks import events, http, readings, served_version
 from apps.checks.models import Probe, ProbeRound
+from apps.checks.redirects import RedirectChain, follow_urls
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
@@ -52,7 +53,7 @@ class PendingRound:
 
     environment: Environment
     started_at: datetime
-    futures: Sequence[Future[list[http.ProbeResult]]]
+    futures: Sequence[Future[list[RedirectChain]]]
     probe_count: int
     version_url: str
 
@@ -160,7 +161,7 @@ def _start_round(environment: Environment, executor: Executor, now: datetime) ->
     has_runner = any(link.connection.runner_id for link in environment.connections.all())  # prefetched
     runner_route = find_probe_route(environment) if has_runner else None
     batches = [urls] if runner_route else [[url] for url in urls]
-    futures = [executor.submit(http.probe_urls, batch, runner_route) for batch in batches]
+    futures = [executor.submit(follow_urls, batch, runner_route) for batch in batches]
     return PendingRound(environment, now, futures, probe_count, version_url)
 
 
@@ -190,28 +191,26 @@ def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
 
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
     """Summarise a finished round of probe requests as a row for the caller to save in bulk."""
-    all_results = [result for future in finished.futures for result in future.result()]
-    probe_results = all_results[: finished.probe_count]  # without any extra request to the version endpoint
+    all_chains = [chain for future in finished.futures for chain in future.result()]
+    probe_chains = all_chains[: finished.probe_count]  # without any extra request to the version endpoint
     # Ignore results that say nothing about the service, such as a failed DNS lookup.
-    counted_results = [result for result in probe_results if result.is_measured]
-    failures = [result for result in counted_results if result.failed]
-    latencies_ms = [round(result.response.seconds * 1000) for result in counted_results if result.response]
+    counted_chains = [chain for chain in probe_chains if chain.final.is_measured]
+    failures = [chain for chain in counted_chains if chain.failed]
+    # Latency is measured before any redirect, as in release verification, which uses it as a baseline.
+    latencies_ms = [round(chain.first.response.seconds * 1000) for chain in counted_chains if chain.first.response]
     detail = ""
     if failures:
         detail = failures[0].summary
-    elif probe_results and not counted_results:  # report why nothing was counted
-        detail = probe_results[0].summary
+    elif probe_chains and not counted_chains:  # report why nothing was counted
+        detail = probe_chains[0].summary
 
-    version_response = next((result.response for result in all_results if result.url == finished.version_url), None)
-    version = None
-    if version_response:
-        version_endpoint = finished.environment.serving
-        version = served_version.parse_version(version_response, endpoint=version_endpoint).version
+    version_chain = next((chain for chain in all_chains if chain.first.url == finished.version_url), None)
+    version = served_version.find_version(version_chain, finished.environment.serving).version if version_chain else ""
     return ProbeRound(
         organisation_id=finished.environment.organisation_id,
         environment=finished.environment,
         at=finished.started_at,
-        requests=len(counted_results),
+        requests=len(counted_chains),
         failures=len(failures),
         slowest_ms=max(latencies_ms, default=None),
         version=version or "",

@@ -62,7 +62,7 @@ class RedirectChain:
         """The result that counts towards an error rate, or None if the chain says nothing about the release.
 
         A redirect does not count, because a proxy can send it without reaching the release. Nor does a 4xx after a
-        redirect: synthetic checks stop at the redirect, so the page may always have returned it.
+        redirect: a working sign-in page may return 401 or limit the request rate.
         """
         response = self.final.response
         if response is None:
@@ -70,6 +70,11 @@ class RedirectChain:
         is_conclusive = response.ok or response.status >= HTTPStatus.INTERNAL_SERVER_ERROR
         is_first_failure = len(self.hops) == 1 and self.first.failed
         return self.final if is_conclusive or is_first_failure else None
+
+    @property
+    def failed(self) -> bool:
+        """Whether the chain counts as an error. If it reaches no conclusive page, the first response decides."""
+        return (self.counted_result or self.first).failed
 
     @property
     def subject(self) -> str:
@@ -94,11 +99,9 @@ class RedirectChain:
         return sanitise_text(origin + (parts.path or "/"))
 
 
-def follow_redirects(
-    probes: Sequence[http.ProbeResult], route: ProbeRoute | None, method: str = "GET"
-) -> list[RedirectChain]:
-    """Return the chain that each probe leads to. `method` must be GET or HEAD. Never raises."""
-    chains = [RedirectChain([probe]) for probe in probes]
+def follow_urls(urls: Sequence[str], route: ProbeRoute | None, method: str = "GET") -> list[RedirectChain]:
+    """Request the URLs concurrently and follow their redirects. `method` must be GET or HEAD. Never raises."""
+    chains = [RedirectChain([probe]) for probe in http.probe_urls(urls, route, method)]
     pending = chains
     while pending := [chain for chain in pending if _prepare_next_hop(chain, route)]:
         # A batch goes either to the runner or from the portal as a whole.
@@ -111,7 +114,7 @@ def follow_redirects(
 
 def follow_url(url: str, route: ProbeRoute | None, method: str = "GET") -> RedirectChain:
     """Request one URL and follow its redirects. Never raises."""
-    return follow_redirects([http.probe_url(url, route, method)], route, method)[0]
+    return follow_urls([url], route, method)[0]
 
 
 def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from apps.checks.http import ProbeResult, build_url, list_probe_urls, probe_url, probe_urls
-from apps.checks.redirects import RedirectChain, StopReason, follow_redirects, follow_url
+from apps.checks.http import ProbeResult, build_url, list_probe_urls, probe_url
+from apps.checks.redirects import RedirectChain, StopReason, follow_url, follow_urls
 from apps.deployments.models import Environment
 from apps.deployments.runner_assignments import find_probe_route
 from apps.providers.runners.probe_route import ProbeRoute
@@ -165,20 +165,19 @@ def _build_unreadable_result(result: ProbeResult) -> CheckResult:
 
 def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
     """Check the error rate with fresh requests, because stored probe results may predate the change being verified."""
-    results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE), route)
-    chains = follow_redirects(results, route)
+    chains = follow_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE), route)
     for chain in chains:
         if chain.final.is_unknown:  # the request was blocked or the runner failed, so the service was not measured
             return _build_unreadable_result(chain.final)
-    if not any(result.dns_resolved for result in results):  # no request was sent, so there is no rate to judge
-        return _build_unreadable_result(results[0])
+    if not any(chain.first.dns_resolved for chain in chains):  # no request was sent, so there is no rate to judge
+        return _build_unreadable_result(chains[0].first)
 
-    failures = [chain for chain in chains if (chain.counted_result or chain.first).failed]
-    error_rate = 100.0 * len(failures) / len(results)
-    text = f"{len(failures)} of {len(results)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
+    failures = [chain for chain in chains if chain.failed]
+    error_rate = 100.0 * len(failures) / len(chains)
+    text = f"{len(failures)} of {len(chains)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
     if failures:
         text += f" {failures[0].summary}."
-    if redirect_count := sum(chain.counted_result is None and not chain.first.failed for chain in chains):
+    if redirect_count := sum(chain.counted_result is None and not chain.failed for chain in chains):
         text += f" For {redirect_count} of the requests, only a redirect was measured."
     ok = error_rate <= threshold
     reading = _build_reading(ok, pass_text=text, fail_text=text)

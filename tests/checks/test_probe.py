@@ -20,6 +20,7 @@ from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.models import Event
 from tests.checks.support.probing import probe_environment
 from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
+from tests.runners.support.private_site import serve_site
 
 
 def create_rounds(environment, *failures, every=10, requests=10, ago=0):
@@ -59,6 +60,32 @@ def test_connection_reset_counts_as_failure(environment, provider_simulators):
     probe_round = probe_environment(environment)
     assert (probe_round.requests, probe_round.failures, probe_round.version) == (1, 1, "")
     assert probe_round.slowest_ms is None
+
+
+@pytest.mark.parametrize(
+    ("location", "status", "detail"),
+    [
+        ("/login?token=secret", 200, ""),
+        ("/login?token=secret", 500, "/ redirected to /login, which returned 500"),
+        ("/login", 401, ""),
+        ("https://sso.invalid/", 500, ""),
+    ],
+)
+def test_round_counts_a_server_error_behind_a_redirect(environment, tmp_path, monkeypatch, location, status, detail):
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    with serve_site(tmp_path) as site:
+        site.redirects, site.status = {"/": location}, status
+        environment.public_url, environment.probe, environment.serving = site.url, {}, {}
+        probe_round = probe_environment(environment)
+    assert (probe_round.requests, probe_round.failures, probe_round.detail) == (1, 1 if detail else 0, detail)
+
+
+def test_round_reads_the_version_behind_a_redirect(environment, tmp_path, monkeypatch):
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    with serve_site(tmp_path) as site:
+        site.redirects, site.body = {"/version": "/version/"}, b'{"version": "v7"}'
+        environment.public_url, environment.serving = site.url, {"path": "/version", "json": "version"}
+        assert probe_environment(environment).version == "v7"
 
 
 def test_no_round_without_public_url(environment):

@@ -157,6 +157,7 @@ def test_redirects_are_followed_through_a_real_runner(site, start_runner, monkey
     assert site.paths == ["/", "/app", "/login"]
     site.status = 500
     assert run_check(environment, check).passed is False
+    assert probe_environment(environment).detail == "/ redirected to /login, which returned 500"
 
     site.redirects = {"/": "/"}
     assert run_check(environment, check).passed is False

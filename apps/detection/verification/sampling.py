@@ -9,7 +9,7 @@ from http import HTTPStatus
 from statistics import median
 
 from apps.checks import http, served_version
-from apps.checks.redirects import RedirectChain, follow_redirects, follow_url
+from apps.checks.redirects import RedirectChain, follow_url, follow_urls
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.detection.verification.models import SampleProblem, VerificationSample
 from apps.detection.verification.window import Window
@@ -44,12 +44,11 @@ def sample_public_url(
     sample = VerificationSample(measured_at=now)
     latencies = []
     while sample.requests < window.requests_per_sample and time.monotonic() < deadline:
-        probes = http.probe_urls(urls, route)
-        chains = follow_redirects(probes, route)
-        probes_after_redirects = [chain.counted_result for chain in chains if chain.counted_result]
+        chains = follow_urls(urls, route)
+        counted_chains = [chain for chain in chains if chain.counted_result]
         unusable_round = _find_unusable_round(environment, deployment, chains, now, route)
-        if unusable_round is None and not probes_after_redirects:  # every probe was redirected to no usable page
-            detail = f"{probes[0].summary}. {REDIRECT_ADVICE}"
+        if unusable_round is None and not counted_chains:  # every probe was redirected to no usable page
+            detail = f"{chains[0].first.summary}. {REDIRECT_ADVICE}"
             unusable_round = _build_unusable_sample(SampleProblem.NO_DATA, detail, now)
         if unusable_round:
             # If another version is being served, the earlier rounds may have measured that one too.
@@ -57,20 +56,20 @@ def sample_public_url(
                 return unusable_round
             break  # report the earlier rounds
 
-        _add_round(sample, probes_after_redirects)
+        _add_round(sample, counted_chains)
         # A round's latency is that of its slowest URL, before any redirect.
-        durations_ms = [1000 * probe.response.seconds for probe in probes if probe.response]
+        durations_ms = [1000 * chain.first.response.seconds for chain in chains if chain.first.response]
         if durations_ms:
             latencies.append(max(durations_ms))
     sample.latency_ms = median(latencies) if latencies else None
     return sample
 
 
-def _add_round(sample: VerificationSample, results: list[http.ProbeResult]) -> None:
+def _add_round(sample: VerificationSample, chains: list[RedirectChain]) -> None:
     """Add the request and failure counts of one round of probes to the sample."""
-    failures = [result for result in results if result.failed]
-    statuses = [result.response.status for result in failures if result.response]
-    sample.requests += len(results)
+    failures = [chain for chain in chains if chain.failed]
+    statuses = [chain.final.response.status for chain in failures if chain.final.response]
+    sample.requests += len(chains)
     sample.failures += len(failures)
     client_errors = [status for status in statuses if status < HTTPStatus.INTERNAL_SERVER_ERROR]
     sample.client_errors += len(client_errors)

@@ -7,6 +7,7 @@ import pytest
 from apps.deployments import lifecycle
 from apps.detection import failed_verifications
 from apps.detection.verification.baseline import MAX_SAMPLES_PER_SOURCE
+from apps.detection.verification.models import VerificationSample
 from tests.detection.support.public_url import get_observation, record_probe_hour
 
 VERSION_ENDPOINT = {"path": "/", "header": "x-version"}
@@ -122,6 +123,8 @@ def test_redirect_on_the_same_host_is_judged_by_the_page_that_it_leads_to(team, 
     team.site.status = status
 
     assert team.run(team.deploy("v2")).state == state
+    details = set(VerificationSample.objects.exclude(failures=0).values_list("detail", flat=True))
+    assert details == ({"/ redirected to /login, which returned 500"} if status == 500 else set())
 
 
 @pytest.mark.parametrize("location", ["http://localhost:{port}/sso", "//localhost:{port}/sso", "/", "http://[", ""])
