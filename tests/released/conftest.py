@@ -1,19 +1,17 @@
-"""Provides each released version's snapshot, extracted once per session."""
+"""Provides each released version's snapshot, extracted once per session, and an instance running on its data."""
 
 from __future__ import annotations
 
 import json
-import shutil
 import tarfile
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
-from tests.released.instance import Demo
+from tests.acceptance.client import PortalApi
+from tests.released.instance import Demo, load_data, resume_rollbacks, temporary_demo, unfreeze
 
 SNAPSHOT_DIRS = sorted(path.parent for path in Path(__file__).parent.glob("*/released.tar.xz"))
 
@@ -47,16 +45,15 @@ def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     return Release(request.param, tmp_path_factory.mktemp(request.param.name))
 
 
-@pytest.fixture
-def demo(monkeypatch: pytest.MonkeyPatch) -> Iterator[Demo]:
-    """An instance of this version that has no data yet and is not running."""
-    for name in EXCLUDED_VARIABLES:
-        monkeypatch.delenv(name, raising=False)
-    directory = Path(tempfile.mkdtemp(prefix="portal released "))
-    directory.chmod(0o711)  # under root, Postgres runs as another user, who must traverse it
-    instance = Demo(directory, 0)
-    try:
+@pytest.fixture(scope="package")
+def demo(release: Release) -> Iterator[Demo]:
+    """This version running on the released data with its paused rollbacks resumed. Shared by a snapshot's tests."""
+    metadata = release.load("release.json")
+    with temporary_demo() as instance:
+        load_data(release.extracted_dir, instance.data_dir)
+        instance.start()
+        instance.clients = {email: PortalApi(instance.url, token, email) for email, token in metadata["tokens"].items()}
+        operator, approver = (instance.clients[email] for email in metadata["resumed_by"])
+        unfreeze(instance, operator, metadata["unfrozen_by"])
+        instance.interrupted_rollback_ids = resume_rollbacks(operator, approver)
         yield instance
-    finally:
-        instance.stop()
-        shutil.rmtree(directory, ignore_errors=True)

@@ -8,50 +8,26 @@ import psycopg
 import pytest
 from django.db import connection
 
-from apps.rollbacks.step_requests import RESUME_KIND
 from rollback_portal.instance import environment
 from rollback_portal.instance.data_dir import DataDir
 from tests.acceptance.client import FINAL_STATES, PortalApi
 from tests.acceptance.waiting import wait_until
 from tests.released.catalog import describe_catalog
 from tests.released.conftest import Release
-from tests.released.instance import Demo, load_data, unfreeze
+from tests.released.instance import Demo, temporary_demo
 
 pytestmark = pytest.mark.slow
 
-RESUME_BODY = {"reason": "Resumed after the upgrade"}
+
+def test_history_is_readable(release: Release, demo: Demo) -> None:
+    counts_by_email = release.load("release.json")["counts"]
+    assert counts_by_email
+    for email, counts in counts_by_email.items():
+        assert_history_is_readable(demo.clients[email], counts)
 
 
 @pytest.mark.django_db
-def test_data_opens_and_paused_rollbacks_finish(release: Release, demo: Demo) -> None:
-    metadata = release.load("release.json")
-    load_data(release.extracted_dir, demo.data_dir)
-    demo.start()
-    assert_schema_matches_fresh_database(demo)
-    clients = {email: PortalApi(demo.url, token, email) for email, token in metadata["tokens"].items()}
-    for email, counts in metadata["counts"].items():
-        assert_history_is_readable(clients[email], counts)
-
-    operator, approver = (clients[email] for email in metadata["resumed_by"])
-    unfreeze(demo, operator, metadata["unfrozen_by"])
-    paused = operator.list_all("/rollbacks", state="paused")
-    started = [rollback for rollback in paused if operator.get_rollback(rollback["id"])["timings"]["first_call_at"]]
-    assert started
-    for group in operator.list_all("/rollback-groups", state="paused"):
-        operator.post(f"/rollback-groups/{group['id']}/resume", RESUME_BODY).expect_status(201)
-    for rollback in paused:
-        if not rollback["group"]:
-            operator.post(f"/rollbacks/{rollback['id']}/resume", RESUME_BODY).expect_status(201)
-    for approval in approver.list_all("/approvals"):  # a pause longer than the approval's lifetime needs another vote
-        if approval["kind"] == RESUME_KIND:
-            approver.post(f"/approvals/{approval['id']}/votes", {"decision": "approve"}).expect_status(201)
-    for rollback in started:
-        operator.wait_for_rollback(rollback["id"], "succeeded")
-    wait_until(lambda: all(group["state"] in FINAL_STATES for group in operator.list_all("/rollback-groups")))
-    demo.run_command("audit", "verify")  # fails unless the released and the new events form one intact hash chain
-
-
-def assert_schema_matches_fresh_database(demo: Demo) -> None:
+def test_upgraded_schema_matches_fresh_database(demo: Demo) -> None:
     """Compare the upgraded database with the test database, which was migrated from empty."""
     database_url = environment.load(DataDir(demo.data_dir).environment)["DATABASE_URL"]
     with psycopg.connect(database_url) as upgraded_connection, connection.cursor() as cursor:
@@ -80,7 +56,18 @@ def assert_history_is_readable(client: PortalApi, counts: dict[str, int]) -> Non
         assert hashlib.sha256(plan.raw).hexdigest() == rollback["plan_hash"]
 
 
-def test_backup_restores(release: Release, demo: Demo) -> None:
+def test_backup_restores(release: Release) -> None:
     release.require("backup.tar")
     # Restores into a temporary instance, migrates it, and verifies its audit log against the backup's anchors.
-    demo.run_command("restore", "--aside", str(release.path("backup.tar")))
+    with temporary_demo() as demo:
+        demo.run_command("restore", "--aside", str(release.path("backup.tar")))
+
+
+def test_paused_rollbacks_finish(release: Release, demo: Demo) -> None:
+    """Comes last, so that the other tests run while the rollbacks are being verified."""
+    operator = demo.clients[release.load("release.json")["resumed_by"][0]]
+    assert demo.interrupted_rollback_ids
+    for rollback_id in demo.interrupted_rollback_ids:
+        operator.wait_for_rollback(rollback_id, "succeeded")
+    wait_until(lambda: all(group["state"] in FINAL_STATES for group in operator.list_all("/rollback-groups")))
+    demo.run_command("audit", "verify")  # fails unless the released and the new events form one intact hash chain

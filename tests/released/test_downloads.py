@@ -11,9 +11,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.acceptance.client import PortalApi
 from tests.acceptance.waiting import wait_until
-from tests.released.instance import load_data, unfreeze
 from tests.runners.processes import RunnerProcess
 
 pytestmark = pytest.mark.slow
@@ -30,13 +28,10 @@ rollback = ["{directory}/switch", "{{release}}"]
 
 
 @pytest.fixture
-def metadata(release, demo):
-    """Start this version on the released data, and return `release.json`."""
+def metadata(release):
+    """The `release.json` of a version that had a runner."""
     release.require("runner.pyz")
-    metadata = release.load("release.json")
-    load_data(release.extracted_dir, demo.data_dir)
-    demo.start()
-    return metadata
+    return release.load("release.json")
 
 
 @pytest.fixture
@@ -70,9 +65,8 @@ def start_runner(release, demo, metadata, host, tmp_path_factory):
 
 
 def test_released_runner_and_cli_perform_a_rollback(release, demo, metadata, host, start_runner):
-    clients = {email: PortalApi(demo.url, token, email) for email, token in metadata["tokens"].items()}
-    operator, approver = (clients[email] for email in metadata["resumed_by"])
-    administrator = clients[metadata["runner"]["administrator"]]
+    operator, approver = (demo.clients[email] for email in metadata["resumed_by"])
+    administrator = demo.clients[metadata["runner"]["administrator"]]
     service, target = metadata["runner"]["service"], metadata["runner"]["known_good"]
 
     def run_cli(client, *arguments):
@@ -85,7 +79,6 @@ def test_released_runner_and_cli_perform_a_rollback(release, demo, metadata, hos
         assert process.returncode == 0, process.stdout + process.stderr
         return process.stdout
 
-    unfreeze(demo, operator, metadata["unfrozen_by"])
     start_runner()
     expect_cli(operator, "register", "v100", "--reference", BAD_RELEASE, "--service", service)
     incident = json.loads(expect_cli(operator, "declare", "Errors", "--severity", "P1", "--service", service, "--json"))
