@@ -14,6 +14,7 @@ from django.conf import settings
 from django.db import connections
 
 from rollback_portal.database_functions import create_functions, list_missing_functions
+from tests.database_cleanup import drop_database
 
 TEMPLATE_DATABASE, STAGING_DATABASE = "test_portal_template", "test_portal_draft"
 ADVISORY_LOCK_ID = 7_316  # held while the template is created
@@ -61,7 +62,7 @@ def clone(name: str) -> None:
     ensure_template()
     connection: Any = connections["default"]
     with connection._nodb_cursor() as cursor:
-        cursor.execute(f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
+        drop_database(cursor.connection, name)
         cursor.execute(f"CREATE DATABASE {name} TEMPLATE {TEMPLATE_DATABASE}")
     _switch_all_connections(name)
     create_functions("default", list_missing_functions("default"))

@@ -15,6 +15,7 @@ from cryptography.fernet import Fernet
 from apps.core.database_functions import NAME_PREFIX
 from rollback_portal.instance.databases.postgres import DATABASE, OWNER_ROLE
 from rollback_portal.schema_baseline import BASELINE_FILE
+from tests.database_cleanup import drop_database
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 
 HEADER = "-- Generated from the migrations by `python -m tests.instance.schema_dump`. Do not edit.\n\n"
@@ -37,7 +38,7 @@ def connect(server: ExternalPostgres, user: str = OWNER_ROLE, database: str = DA
 def recreate_database(server: ExternalPostgres) -> None:
     """Replace the server's database with an empty one."""
     with connect(server, "postgres", "postgres") as connection:
-        connection.execute(f"DROP DATABASE {DATABASE} WITH (FORCE)")
+        drop_database(connection, DATABASE)
         connection.execute(f"CREATE DATABASE {DATABASE} OWNER {OWNER_ROLE}")
 
 

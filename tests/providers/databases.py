@@ -9,6 +9,7 @@ from typing import Any
 import psycopg
 from django.db import connections
 
+from tests.database_cleanup import drop_database
 from tests.providers.relay import Relay
 
 Connection = psycopg.Connection[Any]
@@ -49,7 +50,7 @@ def scratch_database(name: str) -> Iterator[Connection]:
             with connect_to(name) as connection:
                 yield connection
         finally:
-            admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
+            drop_database(admin, name)
 
 
 def reset_orders(connection: Connection) -> None:
