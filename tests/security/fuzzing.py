@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import random
-import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -41,26 +39,24 @@ STREAMING_OPERATIONS = {"get_stream"}  # covered in tests/timeline
 
 @dataclass
 class FuzzRun:
-    """Statistics of a fuzzing run that lasts until `deadline` (monotonic seconds), with one message per fault kind.
+    """Statistics of a fuzzing run, with one message per fault kind."""
 
-    On a slow machine it continues until `min_requests` requests have been sent.
-    """
-
-    deadline: float
-    min_requests: int = 0
-    request_counts: dict[str, int] = field(default_factory=dict)
+    request_counts: Counter[str] = field(default_factory=Counter)
     status_counts: Counter[int] = field(default_factory=Counter)
     faults: dict[str, str] = field(default_factory=dict)
     actors: set[str] = field(default_factory=set)
 
-    @property
-    def is_over(self) -> bool:
-        """True once the deadline has passed and the minimum number of requests was sent."""
-        return time.monotonic() > self.deadline and sum(self.request_counts.values()) >= self.min_requests
+
+@dataclass(frozen=True)
+class Sender:
+    """Who sends a generated request, and whether its path has their real IDs. Generated IDs only produce 404s."""
+
+    actor: Actor
+    uses_own_ids: bool = True
 
 
 def list_operations() -> list[Any]:
-    """Return all non-streaming API operations, shuffled so that a short run covers every kind."""
+    """Return all non-streaming API operations that are not deprecated."""
     application = WSGIHandler()
 
     def local_application(environ: dict[str, Any], start_response: Any) -> Any:
@@ -68,43 +64,42 @@ def list_operations() -> list[Any]:
 
     schema = schemathesis.openapi.from_wsgi("/api/v1/openapi.json", local_application)
     api_operations = [result.ok() for result in schema.get_all_operations()]
-    api_operations = [
+    return [
         operation
         for operation in api_operations
         if operation.definition.raw.get("operationId") not in STREAMING_OPERATIONS
         and not operation.definition.raw.get("deprecated")
     ]
-    return random.Random(1).sample(api_operations, len(api_operations))
 
 
-def fuzz_operation(fuzz_run: FuzzRun, operation: Any, actor: Actor, examples: int, seed_value: int = 0) -> None:
-    """Send `examples` requests to one operation, rolling each back after its response.
+def fuzz_operation(fuzz_run: FuzzRun, operation: Any, senders: Sequence[Sender], seed_value: int) -> None:
+    """Send one generated request per sender, rolling each back after its response.
 
-    Every second request uses the actor's real IDs, since generated IDs only produce 404s.
+    The first request is the minimal valid one. An operation that has few possible inputs gets fewer requests.
     """
-    own_ids = _get_own_ids(operation, actor.resources)
+    cases = []
 
     @seed(seed_value)
     @settings(
-        max_examples=examples,
+        max_examples=len(senders),
         deadline=None,
         database=None,
-        derandomize=not seed_value,
         suppress_health_check=SUPPRESSED_HEALTH_CHECKS,
-        phases=[Phase.explicit, Phase.generate],
+        phases=[Phase.generate],
     )
     @given(case=operation.as_strategy())
-    def send(case: Any) -> None:
-        if fuzz_run.is_over:
-            return
-        fuzz_run.actors.add(actor.name)
-        fuzz_run.request_counts[operation.label] = fuzz_run.request_counts.get(operation.label, 0) + 1
-        case.headers = {**(case.headers or {}), **actor.headers, "Accept-Encoding": "identity"}
-        if own_ids and fuzz_run.request_counts[operation.label] % 2:
-            case.path_parameters = {**case.path_parameters, **own_ids}
-        _check_response(fuzz_run, f"{operation.label} as {actor.name}", lambda: _call_and_roll_back(case), case)
+    def generate(case: Any) -> None:
+        cases.append(case)
 
-    send()
+    generate()
+    for sender, case in zip(senders, cases, strict=False):
+        actor = sender.actor
+        fuzz_run.actors.add(actor.name)
+        fuzz_run.request_counts[operation.label] += 1
+        case.headers = {**(case.headers or {}), **actor.headers, "Accept-Encoding": "identity"}
+        if sender.uses_own_ids:
+            case.path_parameters = {**case.path_parameters, **_get_own_ids(operation, actor.resources)}
+        _check_response(fuzz_run, f"{operation.label} as {actor.name}", case)
 
 
 def _get_own_ids(operation: Any, resources: Mapping[str, Any]) -> dict[str, str]:
@@ -123,10 +118,10 @@ def _call_and_roll_back(case: Any) -> Any:
             transaction.set_rollback(True)
 
 
-def _check_response(fuzz_run: FuzzRun, label: str, call: Callable[[], Any], case: Any) -> None:
+def _check_response(fuzz_run: FuzzRun, label: str, case: Any) -> None:
     """Send the request and validate the response, keeping the first failure of each kind per operation."""
     try:
-        response = call()
+        response = _call_and_roll_back(case)
         fuzz_run.status_counts[response.status_code] += 1
         case.validate_response(response, checks=CHECKS)
     except CheckFailed as failure_group:
