@@ -50,6 +50,27 @@ def test_api_erasure_is_irreversible(ada: Person, sam: Person) -> None:
     assert "cannot be reactivated" in reactivation_response.json()["detail"]
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [("put", "contact", {"phone": "+61400000000"}), ("post", "roles", {"role": "stakeholder"})],
+)
+def test_erased_person_cannot_be_changed(
+    ada: Person, sam: Person, method: str, path: str, body: dict[str, str]
+) -> None:
+    erasure.erase(sam, by=ada)
+    send = getattr(make_api_client(ada), method)
+    response = send(f"/api/v1/people/{sam.pk}/{path}", body, content_type="application/json")
+    assert (response.status_code, response.json()["state"]) == (409, "erased")
+    sam.refresh_from_db()
+    assert (sam.phone, sam.roles.count()) == ("", 0)
+
+
+def test_approved_reactivation_of_erased_person_is_rejected(ada: Person, sam: Person) -> None:
+    erasure.erase(sam, by=ada)
+    with pytest.raises(ApplicationError, match="has been erased"):
+        lifecycle.apply_approved_reactivation(ada, {"person": str(sam.pk)})
+
+
 def test_command_requires_confirmation_and_protects_last_admin(
     ada: Person, sam: Person, monkeypatch: pytest.MonkeyPatch, capsys: Any
 ) -> None:

@@ -69,7 +69,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
     Revokes their access and deletes their user, unless it is used in another organisation. Returns the person with the
     placeholder name. Raises ApplicationError if `get_denial_reason` gives a reason against it.
     """
-    person = lifecycle.lock_person(person)
+    person = lifecycle.lock_person(person, allow_erased=True)
     may(by, ADMINISTER, person).raise_if_denied()
     if denial_reason := get_denial_reason(person, by=by):
         raise ApplicationError(denial_reason)
