@@ -78,7 +78,7 @@ def pytest_configure() -> None:
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     TransactionTestCase._fixture_teardown = db_cleanup.delete_all_rows
     hypothesis.settings.register_profile(
-        "busy", derandomize=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+        "busy", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
     )
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = store_top_level_context

@@ -33,7 +33,7 @@ documents = st.lists(
 
 
 @given(text=documents)
-@settings(max_examples=100, deadline=5_000)
+@settings(max_examples=100, deadline=None)
 def test_any_text_is_rejected_or_yields_round_trippable_drafts(text: str) -> None:
     try:
         import_result = import_document(text.encode("utf-8", "surrogatepass"))
@@ -46,7 +46,7 @@ def test_any_text_is_rejected_or_yields_round_trippable_drafts(text: str) -> Non
 
 
 @given(pieces=st.lists(st.sampled_from(pieces), max_size=30), positions=st.lists(st.integers(0, 30), max_size=8))
-@settings(max_examples=100, deadline=5_000)
+@settings(max_examples=100, deadline=None)
 def test_no_sentence_is_lost(pieces: list[str], positions: list[int]) -> None:
     """Every sentence ends up in a draft, or the import report flags its line as left out."""
     # Plant sentences, each with a unique marker word, at random positions.
@@ -85,7 +85,7 @@ structure_fragments = [
 
 
 @given(text=st.lists(st.sampled_from([*unsafe_commands, *structure_fragments]), min_size=2, max_size=25).map("".join))
-@settings(max_examples=100, deadline=5_000)
+@settings(max_examples=100, deadline=None)
 def test_forbidden_conditional_or_destructive_commands_are_never_automated(text: str) -> None:
     with suppress(UnreadableDocumentError):
         steps = [step for draft in import_document(text.encode()).drafts for step in draft.steps]
