@@ -256,9 +256,9 @@ def test_seeding_does_not_recreate_retired_rule(team: Any, ada: Any) -> None:
 
 
 def test_default_rules_all_require_approval(team: Any) -> None:
-    assert all(
-        rule.required_approvers["all_of"] or rule.required_approvers["any_of"] for rule in create_missing_rules(team)
-    )
+    rules = create_missing_rules(team)
+    assert rules
+    assert all(rule.required_approvers["all_of"] or rule.required_approvers["any_of"] for rule in rules)
 
 
 @pytest.mark.django_db(transaction=True)

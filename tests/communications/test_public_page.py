@@ -127,7 +127,7 @@ def stable_etag(monkeypatch):
 def test_page_is_publicly_cacheable_with_etag(client, open_status_page, incident):
     first_response = client.get(PAGE)
     assert "public" in first_response["Cache-Control"]
-    assert "Set-Cookie" not in first_response
+    assert not first_response.cookies
     assert client.get(PAGE, headers={"If-None-Match": first_response["ETag"]}).status_code == 304
 
 

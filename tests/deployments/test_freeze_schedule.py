@@ -32,7 +32,8 @@ def test_next_occurrence_keeps_local_times(repeat, start, end, next_start, next_
 @pytest.mark.parametrize("repeat", REPEAT_INTERVALS)
 def test_lookup_at_a_later_time_skips_no_occurrence(repeat):
     schedule = Schedule(utc("2030-01-31 08:00"), utc("2030-01-31 20:00"), "Australia/Lord_Howe", repeat)
-    occurrences = islice(schedule.iter_occurrences(schedule.starts_at), 400)
+    occurrences = list(islice(schedule.iter_occurrences(schedule.starts_at), 400))
+    assert len(occurrences) == 400
     for current, following in pairwise(occurrences):
         assert next(schedule.iter_occurrences(current.starts_at)) == current
         assert next(schedule.iter_occurrences(current.ends_at)) == following

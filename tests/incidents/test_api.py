@@ -194,6 +194,7 @@ def test_timeline_paginates_by_sequence_number(api_client_for, ian, environment)
 def test_audit_log_exposes_hash_chain(api_client_for, ian, environment):
     IncidentFactory(environment=environment)
     items = api_client_for(ian).get("/audit", limit=200).json()["items"]
+    assert len(items) > 1
     assert [item["seq"] for item in items] == list(range(1, len(items) + 1))
     assert all(later["previous_hash"] == earlier["hash"] for earlier, later in pairwise(items))
 

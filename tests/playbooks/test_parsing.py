@@ -267,7 +267,7 @@ def test_size_and_depth_limits_are_enforced():
 def test_invalid_json_document_is_rejected_without_line_numbers(document):
     with pytest.raises(InvalidPlaybookError) as exc_info:
         parse_json(document)
-    assert all(problem.line is None for problem in exc_info.value.problems)
+    assert {problem.line for problem in exc_info.value.problems} == {None}
 
 
 def test_circular_and_malformed_json_is_rejected():

@@ -191,7 +191,9 @@ def test_picker_suggests_few_connected_actions_with_the_rollback_first() -> None
 
 
 def test_every_replacement_gives_a_parseable_step() -> None:
-    for group in conversion_choices.list_groups(HumanStep("Manual", instructions="Do it."), ()):
+    groups = conversion_choices.list_groups(HumanStep("Manual", instructions="Do it."), ())
+    assert groups
+    for group in groups:
         lines = "\n".join(step_order.render_step(dict(choice.steps[0])) for choice in group.replacements)
         steps = parse(step_order.replace(PLAYBOOK, range(1, 7), lines)).steps
         assert len(steps) == len(group.replacements)

@@ -230,6 +230,7 @@ def test_api_exposes_step_readings_and_choices(
     assert client.get(f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/9").status_code == 404
     assert make_api_client(scenario.mallory).get(path).status_code == 403
     denied_choices = make_api_client(scenario.ava).get(path).json()["choices"]
+    assert denied_choices
     assert all(choice["why_not"] for choice in denied_choices)
 
 

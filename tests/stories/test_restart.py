@@ -57,6 +57,7 @@ def test_demo_survives_kill_and_directory_move_and_stops_cleanly(demo: Demo) -> 
     )
     assert (demo.data / "simulators" / "port").read_text() == simulator_port
     new_pids = list_pids(demo)
+    assert new_pids
     demo.stop()
     assert demo.process.returncode == 0
     assert all(has_exited(pid) for pid in new_pids)

@@ -52,7 +52,9 @@ def test_last_resort_keeps_its_condition():
 
 
 def test_follow_up_becomes_a_checklist_item_of_every_draft():
-    for definition in read("follow-up-in-every-procedure").drafts:
+    drafts = read("follow-up-in-every-procedure").drafts
+    assert len(drafts) > 1
+    for definition in drafts:
         assert [item.due_minutes for checklist in definition.checklists for item in checklist.items] == [7 * 24 * 60]
 
 

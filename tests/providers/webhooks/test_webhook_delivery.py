@@ -184,7 +184,7 @@ def test_delivery_without_id_is_deduplicated_by_hash(db: None) -> None:
     bodies = [b'{"type":"x"}', b'{"type":"x"}', b'{"type":"y"}', b'{"id":7}', b'{"id":"a\\u0000b"}', b'{"id":""}']
     # None of the bodies has a usable ID. Only the second, which repeats the first, is not new ("taken").
     assert [send_webhook(connection, body).json()["taken"] for body in bodies] == [True, False, True, True, True, True]
-    assert all(delivery.delivery_id.startswith("sha256:") for delivery in Delivery.objects.all())
+    assert Delivery.objects.filter(delivery_id__startswith="sha256:").count() == 5
 
 
 MALFORMED_BODIES = {
