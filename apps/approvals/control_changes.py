@@ -48,6 +48,7 @@ EXPIRES_MINUTES = 7 * 24 * 60
 RECENT_CHANGE_WINDOW = timedelta(days=14)
 MAX_LISTED = 4
 MAX_TEXT_LENGTH = 300  # of a request's title and reason
+FULL_DETAIL_KEY = "full_detail"  # in a change's arguments, if the request's reason had to be truncated
 
 
 class OtherApprovers(NamedTuple):
@@ -113,7 +114,8 @@ def _create_request(
         environment=grant.environment if grant else None,
         **policy_kwargs,
     )
-    store_change(approval_request, change.action, change.arguments)
+    overflow = {FULL_DETAIL_KEY: change.detail} if len(change.detail) > MAX_TEXT_LENGTH else {}
+    store_change(approval_request, change.action, {**change.arguments, **overflow})
     return approval_request
 
 
@@ -182,7 +184,10 @@ def withdraw(approval_request: ApprovalRequest, *, by: Person) -> None:
 
 
 def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
-    detail_facts = [Fact("Details", approval_request.rule_reason)] if approval_request.rule_reason else []
+    detail = approval_request.rule_reason
+    if len(detail) == MAX_TEXT_LENGTH:
+        detail = approval_request.control_change.arguments.get(FULL_DETAIL_KEY, detail)
+    detail_facts = [Fact("Details", detail)] if detail else []
     return [*detail_facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
 
 

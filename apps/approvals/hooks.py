@@ -32,7 +32,7 @@ register_approval_backend(
 register_decision_handlers(
     control_changes.REQUEST_KIND, granted=control_changes.apply_approved_change, facts=control_changes.get_facts
 )
-register_change_handler("rule.make", rule_lifecycle.apply_approved_creation)
+register_change_handler("rule.make", rule_lifecycle.apply_approved_change)
 register_change_handler("rule.change", rule_lifecycle.apply_approved_change)
-register_change_handler("rule.retire", rule_lifecycle.apply_approved_retirement)
+register_change_handler("rule.retire", rule_lifecycle.apply_approved_change)
 register_change_handler("break_glass.allow", break_glass.apply_approved_enable)

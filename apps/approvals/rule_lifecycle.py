@@ -1,13 +1,15 @@
 """Creates, changes and retires approval rules. Every change is recorded in the audit log.
 
-A change that requires fewer or different approvers is deferred until a second person approves it (see
-`dual_control.list_pending_changes`). Open requests whose approvers would change are voided (see
-`outdated_requests.py`).
+A new or changed waiver (a rule that requires no approval), or any change that leads to fewer or different approvers,
+is deferred until a second person approves it (see `dual_control.list_pending_changes`). Every change takes the rules
+lock before it reads the rules. Open requests whose approvers would change are voided (see `outdated_requests.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from copy import copy
+from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
@@ -21,27 +23,56 @@ from apps.approvals import events
 from apps.approvals.models import Rule
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.descriptions import describe_rule
+from apps.approvals.rules.descriptions import describe_rule, requires_approval
+from apps.approvals.rules.removed_approvers import require_team_of_one
 from apps.approvals.rules.validation import clean_rule
-from apps.approvals.rules.weakening import find_weakened_situation
+from apps.approvals.rules.weakening import list_weakenings
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
+
+
+@dataclass(frozen=True)
+class RuleChange:
+    """A creation (no `old_rule`), an update, or a retirement (no `new_rule`), prepared under the rules lock."""
+
+    organisation: Organisation
+    old_rule: Rule | None
+    new_rule: Rule | None
+    rules_before: Sequence[Rule]
+    locked_request_ids: set[UUID]
+
+    @property
+    def rule(self) -> Rule:
+        """The new definition, or the rule being retired."""
+        rule = self.new_rule or self.old_rule
+        assert rule is not None
+        return rule
+
+    @property
+    def defines_waiver(self) -> bool:
+        """Whether the change creates a waiver, edits one, or turns another rule into one."""
+        if self.new_rule is None or requires_approval(self.new_rule):
+            return False
+        return self.old_rule is None or _serialize_rule_fields(self.old_rule) != _serialize_rule_fields(self.new_rule)
+
+    def get_rules_after(self, rules: Sequence[Rule]) -> list[Rule]:
+        """Return `rules` as they would be after this change."""
+        other_rules = [rule for rule in rules if rule != self.old_rule]
+        return [*other_rules, self.new_rule] if self.new_rule else other_rules
 
 
 @transaction.atomic
 def create_rule(organisation: Organisation, *, by: Person | System, rule_input: Mapping[str, object]) -> Rule | None:
     """Create a rule, or return None if a second approval is needed first.
 
-    See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError.
+    See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError, or ApplicationError
+    if a second approval is needed and no one can give it.
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     fields = clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk))
-    rule = Rule(organisation=organisation, **fields)
-    title = f"Create the approval rule “{rule.name}”"
-    is_approval_pending = _request_approval_if_weaker(organisation, by, "rule.make", title, new_rule=rule)
-    if is_approval_pending:
-        return None
-    return _apply_creation(rule, by)
+    change = _prepare_change(organisation, None, fields)
+    is_approval_pending = _request_approval_if_needed(change, by, "rule.make", "Create")
+    return None if is_approval_pending else _apply_change(change, by)
 
 
 @transaction.atomic
@@ -50,129 +81,120 @@ def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, obj
     organisation = rule.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
     fields = clean_rule(organisation.pk, rule_input, get_role_names(organisation.pk))
-    # Two separate instances: one keeps the old definition and the other receives the new one.
-    rule = _reload_active_rule(rule)
-    updated_rule = _reload_active_rule(rule)
-    for name, value in fields.items():
-        setattr(updated_rule, name, value)
-
-    title = f"Update the approval rule “{rule.name}”"
-    is_approval_pending = _request_approval_if_weaker(
-        organisation, by, "rule.change", title, old_rule=rule, new_rule=updated_rule
-    )
-    if is_approval_pending:
-        return rule
-    return _apply_change(rule, updated_rule, by)
+    change = _prepare_change(organisation, rule.pk, fields)
+    is_approval_pending = _request_approval_if_needed(change, by, "rule.change", "Update")
+    return _get_active_rule(organisation, rule.pk) if is_approval_pending else _apply_change(change, by)
 
 
 @transaction.atomic
 def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
     """Deactivate a rule. It no longer applies but can still be read."""
     may(by, ADMINISTER, rule.organisation).raise_if_denied()
-    rule = _reload_active_rule(rule)
-    title = f"Retire the approval rule “{rule.name}”"
-    is_approval_pending = _request_approval_if_weaker(rule.organisation, by, "rule.retire", title, old_rule=rule)
-    if is_approval_pending:
-        return rule
-    return _apply_retirement(rule, by)
-
-
-def apply_approved_creation(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Create the rule after a second person has approved it."""
-    may(by, ADMINISTER, by.organisation).raise_if_denied()
-    _apply_creation(Rule(organisation=by.organisation, **_extract_rule_fields(arguments)), by)
+    change = _prepare_change(rule.organisation, rule.pk, None)
+    is_approval_pending = _request_approval_if_needed(change, by, "rule.retire", "Retire")
+    return change.rule if is_approval_pending else _apply_change(change, by)
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Change the rule after a second person has approved it."""
-    rule = _get_rule_from_arguments(by, arguments)
-    updated_rule = _reload_active_rule(rule)  # a second instance, so that `rule` keeps the old definition
-    for name, value in _extract_rule_fields(arguments).items():
-        setattr(updated_rule, name, value)
-    _apply_change(rule, updated_rule, by)
+    """Create, update or retire a rule after a second person has approved it.
 
-
-def apply_approved_retirement(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Retire the rule after a second person has approved it."""
-    _apply_retirement(_get_rule_from_arguments(by, arguments), by)
-
-
-def _request_approval_if_weaker(
-    organisation: Organisation,
-    by: Person | System,
-    action: str,
-    title: str,
-    *,
-    old_rule: Rule | None = None,
-    new_rule: Rule | None = None,
-) -> bool:
-    """Request a second approval if the change needs fewer or different approvers. Return True if it must wait.
-
-    A creation has no `old_rule`, and a retirement has no `new_rule`.
+    Raises ApplicationError if other rules have changed, so that the result would be weaker than the one reviewed.
     """
+    organisation = by.organisation
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    rule_id = UUID(arguments["rule"]) if arguments["rule"] else None
+    fields = _deserialize_rule_fields(arguments["fields"]) if arguments["fields"] else None
+    change = _prepare_change(organisation, rule_id, fields)
+    if "rules_before" in arguments:  # missing in requests from earlier versions
+        _require_reviewed_result(change, arguments["rules_before"])
+    _apply_change(change, by)
+
+
+def _prepare_change(
+    organisation: Organisation, rule_id: UUID | None, fields: Mapping[str, object] | None
+) -> RuleChange:
+    """Lock the rules, then read them. Pass no `rule_id` for a creation, and no `fields` for a retirement."""
+    locked_request_ids = lock_rules_exclusive(organisation)
     rules_before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
-    rules_after = [rule for rule in rules_before if rule != old_rule]
-    if new_rule:
-        rules_after.append(new_rule)
+    old_rule = _get_active_rule(organisation, rule_id) if rule_id else None
+    new_rule = None
+    if fields is not None:
+        new_rule = copy(old_rule) if old_rule else Rule(organisation=organisation)
+        for name, value in fields.items():
+            setattr(new_rule, name, value)
+    return RuleChange(organisation, old_rule, new_rule, rules_before, locked_request_ids)
+
+
+def _request_approval_if_needed(change: RuleChange, by: Person | System, action: str, verb: str) -> bool:
+    """Request a second approval for a waiver, or for fewer or different approvers. Return True if the change must wait.
+
+    A waiver needs approval even if another rule outranks it everywhere.
+    """
+    organisation = change.organisation
     roles = list(Role.objects.filter(organisation=organisation))
-    # Look for a hypothetical request that would be easier to get approved after the change.
-    weakened_example = find_weakened_situation(rules_before, rules_after, roles)
-    if weakened_example is None:
+    weakenings = list_weakenings(change.rules_before, change.get_rules_after(change.rules_before), roles)
+    if not weakenings and not change.defines_waiver:
         return False
 
-    # The handler for `action` receives these arguments once the change is approved.
+    waives_approval = change.defines_waiver or any(weakening.is_waived for weakening in weakenings)
+    title = f"{verb} the approval rule “{(change.old_rule or change.rule).name}”"
+    if waives_approval:
+        title += ", allowing actions without approval"
+    # `apply_approved_change` receives these arguments once the change is approved.
     arguments = {
-        "rule": str(old_rule.pk) if old_rule else "",
-        "fields": _serialize_rule_fields(new_rule) if new_rule else {},
+        "rule": str(change.old_rule.pk) if change.old_rule else "",
+        "fields": _serialize_rule_fields(change.new_rule) if change.new_rule else {},
+        "rules_before": {str(rule.pk): _serialize_rule_fields(rule) for rule in change.rules_before},
     }
-    described_rule = new_rule or old_rule
-    assert described_rule is not None
-    detail = describe_rule(described_rule, get_role_names(organisation.pk))
     # Approving a restore or destructive action in production takes a stronger ("elevated") permission than APPROVE.
-    affected_permissions = frozenset({weakened_example.elevated_permission or APPROVE})
-    subject = old_rule or organisation
-    change = SensitiveChange(action, subject, title, arguments, affected_permissions, detail)
-    pending_change = request_second_approval(change, by=by)
-    return pending_change is not None
-
-
-def _apply_creation(rule: Rule, by: Person | System) -> Rule:
-    """Save and audit the new rule, and void the open requests whose requirements it changes."""
-    names_by_role = get_role_names(rule.organisation.pk)
-    locked_request_ids = lock_rules_exclusive(rule.organisation)
-    _save_rule(rule)
-    record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, names_by_role))
-    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_request_ids)
-    return rule
-
-
-def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
-    """Save the updated rule, audit the change, and void the open requests whose requirements it changes."""
-    names_by_role = get_role_names(rule.organisation.pk)
-    locked_request_ids = lock_rules_exclusive(rule.organisation)
-    _reload_active_rule(rule)  # raises if the rule was retired before the lock was taken
-    _save_rule(updated_rule)
-    record_event(
-        events.RULE_CHANGED,
-        updated_rule,
-        by=by,
-        name=updated_rule.name,
-        before=describe_rule(rule, names_by_role),
-        says=describe_rule(updated_rule, names_by_role),  # the stored key for the new description
+    elevated_permission = weakenings[0].situation.elevated_permission if weakenings else ""
+    sensitive_change = SensitiveChange(
+        action=action,
+        subject=change.old_rule or organisation,
+        title=title,
+        arguments=arguments,
+        affected_permissions=frozenset({elevated_permission or APPROVE}),
+        detail=describe_rule(change.rule, get_role_names(organisation.pk)),
     )
-    void_outdated_requests(rule.organisation, by=by, rule_name=updated_rule.name, locked_ids=locked_request_ids)
-    return updated_rule
+    if request_second_approval(sensitive_change, by=by):
+        return True
+    if waives_approval and isinstance(by, Person):
+        require_team_of_one(by)
+    return False
 
 
-def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
-    """Deactivate the rule, audit that, and void the open requests whose requirements change as a result."""
-    locked_request_ids = lock_rules_exclusive(rule.organisation)
-    rule = _reload_active_rule(rule)
-    rule.active = False
-    rule.save(update_fields=["active"])
-    description = describe_rule(rule, get_role_names(rule.organisation.pk))
-    record_event(events.RULE_RETIRED, rule, by=by, name=rule.name, says=description)
-    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_request_ids)
+def _require_reviewed_result(change: RuleChange, stored_rules: Mapping[str, Mapping[str, object]]) -> None:
+    """Raise ApplicationError if the change weakens more now than it did for the rules stored with its request."""
+    rules_at_request = [Rule(pk=UUID(pk), **_deserialize_rule_fields(fields)) for pk, fields in stored_rules.items()]
+    unreviewed_weakenings = list_weakenings(
+        change.rules_before,
+        change.get_rules_after(change.rules_before),
+        list(Role.objects.filter(organisation=change.organisation)),
+        reviewed_rules=change.get_rules_after(rules_at_request),
+    )
+    if unreviewed_weakenings:
+        raise ApplicationError(
+            "The approval rules have changed since this request was made, and it would now remove more approvals. "
+            "Nothing was changed. Reject it, and ask the requester to submit the change again.",
+            code="stale_plan",
+        )
+
+
+def _apply_change(change: RuleChange, by: Person | System) -> Rule:
+    """Save and audit the change, and void the open requests whose requirements it changes."""
+    rule = change.rule
+    rule.active = change.new_rule is not None
+    _save_rule(rule)
+    names_by_role = get_role_names(change.organisation.pk)
+    description = describe_rule(rule, names_by_role)  # stored under the key "says"
+    if change.old_rule is None:
+        record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=description)
+    elif change.new_rule is None:
+        record_event(events.RULE_RETIRED, rule, by=by, name=rule.name, says=description)
+    else:
+        old_description = describe_rule(change.old_rule, names_by_role)
+        record_event(events.RULE_CHANGED, rule, by=by, name=rule.name, before=old_description, says=description)
+    void_outdated_requests(change.organisation, by=by, rule_name=rule.name, locked_ids=change.locked_request_ids)
     return rule
 
 
@@ -192,26 +214,18 @@ def _serialize_rule_fields(rule: Rule) -> dict[str, object]:
     return {column: _to_json_value(getattr(rule, name)) for column, name in EDITABLE_FIELDS_BY_COLUMN.items()}
 
 
-def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, object]:
-    stored = arguments["fields"]
+def _deserialize_rule_fields(stored: Mapping[str, object]) -> dict[str, object]:
     return {name: stored[column] for column, name in EDITABLE_FIELDS_BY_COLUMN.items() if column in stored}
 
 
-def _get_rule_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Rule:
-    may(by, ADMINISTER, by.organisation).raise_if_denied()
-    rule = Rule.objects.filter(pk=arguments["rule"], organisation_id=by.organisation_id).first()
+def _get_active_rule(organisation: Organisation, rule_id: UUID) -> Rule:
+    rules = Rule.objects.select_related("service", "environment__service")
+    rule = rules.filter(organisation=organisation, pk=rule_id).first()
     if rule is None:
         raise ApplicationError("The rule no longer exists. Nothing was changed.")
-    return _reload_active_rule(rule)
-
-
-def _reload_active_rule(rule: Rule) -> Rule:
-    current_rule = Rule.objects.select_related("service", "environment__service").get(pk=rule.pk)
-    if not current_rule.active:
-        raise ApplicationError(
-            f"The rule “{current_rule.name}” has been retired. Create a new rule instead.", state="retired"
-        )
-    return current_rule
+    if not rule.active:
+        raise ApplicationError(f"The rule “{rule.name}” has been retired. Create a new rule instead.", state="retired")
+    return rule
 
 
 def _save_rule(rule: Rule) -> None:

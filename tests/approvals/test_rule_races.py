@@ -12,7 +12,8 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
-from apps.approvals.rule_lifecycle import change_rule
+from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
+from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -21,6 +22,7 @@ from tests.racing import RacePool
 
 ROUNDS = 10
 KIND = "freeze.lift"
+PRODUCTION_STARTS = {"kinds": ["rollback.start"], "environment_kinds": ["production"]}
 
 
 @pytest.fixture(scope="module")
@@ -120,3 +122,50 @@ def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: Rac
         assert change_outcome
         approval_request.refresh_from_db()
         assert (approval_request.state, bool(vote_outcome)) in {("granted", True), ("void", False)}
+
+
+@pytest.fixture
+def no_default_rules(team: Team) -> None:
+    """Retire the default rules, whose approvers would also take part in the comparison."""
+    Rule.objects.filter(organisation=team.organisation).update(active=False)
+
+
+def create_default_equivalent(team: Team, name: str) -> Rule:
+    """Create a rule that repeats the default for production: any one approver."""
+    roles = list_approver_roles(team.organisation.pk)
+    return create_rule(team.organisation, by=SYSTEM, rule_input={**PRODUCTION_STARTS, "name": name, "any_of": roles})
+
+
+def is_start_waived(team: Team) -> bool:
+    return bool(evaluate_policy(team.organisation, kind="rollback.start", environment=team.environment).waiving_rule_id)
+
+
+@pytest.mark.usefixtures("no_default_rules")
+@pytest.mark.parametrize("is_retirement_first", [True, False])
+def test_waiver_created_during_a_retirement_needs_approval(
+    team: Team, admin: Person, racers: RacePool, is_retirement_first: bool
+) -> None:
+    outranking_rule = create_default_equivalent(team, "Any approver")
+    actions = [
+        lambda: retire_rule(outranking_rule, by=admin),
+        lambda: create_rule(team.organisation, by=admin, rule_input={**PRODUCTION_STARTS, "name": "Waiver"}),
+    ]
+
+    assert all(racers.run_overlapping(*(actions if is_retirement_first else reversed(actions))))
+
+    assert not is_start_waived(team)
+    assert ApprovalRequest.objects.get(state="open").control_change.action == "rule.make"
+
+
+@pytest.mark.usefixtures("no_default_rules")
+def test_concurrent_retirements_do_not_expose_a_waiver(team: Team, admin: Person, racers: RacePool) -> None:
+    """Either rule can be retired without approval while the other one outranks the waiver."""
+    first_rule, second_rule = (create_default_equivalent(team, name) for name in ("First", "Second"))
+    create_rule(team.organisation, by=SYSTEM, rule_input={**PRODUCTION_STARTS, "name": "Waiver"})
+
+    outcomes = racers.run_overlapping(
+        lambda: retire_rule(first_rule, by=admin), lambda: retire_rule(second_rule, by=admin)
+    )
+
+    assert [outcome.value.active for outcome in outcomes] == [False, True]
+    assert not is_start_waived(team)

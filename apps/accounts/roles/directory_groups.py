@@ -73,7 +73,10 @@ def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     may(by, ADMINISTER, mapping).raise_if_denied()
     role = mapping.role
     mapping.delete()
-    record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group)
+    # If another group maps to the role, members of this one lose it at their next sign-in, which has no actor.
+    other_members = RoleAssignment.objects.filter(role=role, source=PROVIDER).exclude(person_id=by.pk)
+    lost_permissions = sorted(get_role_permissions(role)) if other_members.exists() else []
+    record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group, lost=lost_permissions)
     provisioning.sync_mapping(mapping)
     if GroupMapping.objects.filter(role=role, provider=PROVIDER).exists():
         return

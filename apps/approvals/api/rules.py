@@ -105,7 +105,7 @@ def list_rules(request: Request, listing: Query[RuleListing]) -> rest_api.Page[R
 def create_rule(request: Request, body: NewRule) -> Status[RuleResponse | rest_api.PendingChangesResponse]:
     """Open approval requests whose required approvers change as a result are withdrawn.
 
-    Returns 202 if the rule leads to fewer or different approvers, which another user must approve first.
+    Returns 202 if the rule waives approval or leads to fewer or different approvers. Another user must approve that.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rule_lifecycle.create_rule(
@@ -127,7 +127,7 @@ def get_rule(request: Request, id: str) -> RuleResponse:
 @router.post("/rules/{id}/changes", response={201: RuleChangeResponse}, summary="Update an approval rule")
 @rest_api.idempotent
 def create_rule_change(request: Request, id: str, body: NewRule) -> Status[RuleChangeResponse]:
-    """The body replaces the whole rule. A change to fewer or different approvers requires another user's approval."""
+    """The body replaces the whole rule. Another user must approve a waiver, or fewer or different approvers."""
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
     rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.to_rule_input())

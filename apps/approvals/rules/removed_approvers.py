@@ -9,6 +9,7 @@ from django.db.models import Q
 
 from apps.accounts.actors import SCIM
 from apps.accounts.events import (
+    GROUP_UNMAPPED,
     PERSON_DEACTIVATED,
     PERSON_ERASED,
     ROLE_CHANGED,
@@ -17,7 +18,7 @@ from apps.accounts.events import (
     RoleDetails,
 )
 from apps.accounts.models import Membership, Person, Role, RoleAssignment
-from apps.accounts.permission_codes import APPROVE
+from apps.accounts.permission_codes import APPROVE, PROPOSE
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_participants
 from apps.core.clock import database_now
@@ -26,18 +27,18 @@ from apps.timeline.models import Event
 
 APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)
 PERSON_REMOVAL_KINDS = (PERSON_DEACTIVATED, PERSON_ERASED, ROLE_REVOKED)
-REMOVAL_EVENT_KINDS = (*PERSON_REMOVAL_KINDS, ROLE_CHANGED, ROLE_GRANT_CHANGED)
+REMOVAL_EVENT_KINDS = (*PERSON_REMOVAL_KINDS, ROLE_CHANGED, ROLE_GRANT_CHANGED, GROUP_UNMAPPED)
 
 
-def list_recent_removals(organisation_id: UUID) -> list[Event]:
-    """Return the events in which a user or SCIM removed an approver within the cooldown, latest first."""
+def list_recent_removals(organisation_id: UUID, permission: str = APPROVE) -> list[Event]:
+    """Return the events in which a user or SCIM took `permission` from someone within the cooldown, latest first."""
     recent_events = Event.objects.filter(
         Q(actor_id__isnull=False) | Q(actor_name=SCIM.name),
         organisation_id=organisation_id,
         kind__in=[kind.name for kind in REMOVAL_EVENT_KINDS],
         occurred_at__gt=database_now() - APPROVER_REMOVAL_COOLDOWN,
     )
-    return [event for event in recent_events.order_by("-pk") if _removes_approver(event)]
+    return [event for event in recent_events.order_by("-pk") if _removes_permission(event, permission)]
 
 
 def enforce_removal_cooldown(by: Person) -> None:
@@ -49,10 +50,29 @@ def enforce_removal_cooldown(by: Person) -> None:
         if event.subject_id != str(by.pk):
             cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
             raise ApplicationError(
-                f"Another approver was recently removed: {event.text} Nothing was changed. Restore an "
-                f"approver, or wait until {cooldown_end} to make this change without approval.",
+                f"Another approver was recently removed: {event.text} Nothing was changed. Reactivate a "
+                "deactivated approver, ask the portal operator to add one with “rollback-portal person create”, "
+                f"or wait until {cooldown_end} to make this change without approval.",
                 code="others_removed",
             )
+
+
+def require_team_of_one(by: Person) -> None:
+    """Raise ApplicationError if another user can propose changes, or could within the cooldown.
+
+    For a waiver that no one else can approve. The caller has already enforced the cooldown for approvers.
+    """
+    problem = "Waiving approval requires a second user, and no other user can approve. Nothing was changed."
+    advice = "Assign another user a role that can approve and submit the change again"
+    if get_participants(by.organisation_id).exclude(pk=by.pk).exists():
+        raise ApplicationError(f"{problem} {advice}.", code="nobody_else")
+    if removal := _find_colleague_removal(by.organisation_id, [by], PROPOSE):
+        cooldown_end = removal.occurred_at + APPROVER_REMOVAL_COOLDOWN
+        raise ApplicationError(
+            f"{problem} A team member was recently removed: {removal.text} {advice}, or wait until "
+            f"{cooldown_end:%d %B}.",
+            code="others_removed",
+        )
 
 
 def is_team_of_one(organisation_id: UUID) -> bool:
@@ -78,15 +98,17 @@ def explain_self_approval_cooldown(organisation_id: UUID) -> str:
     )
 
 
-def _find_colleague_removal(organisation_id: UUID, participants: list[Person]) -> Event | None:
-    """Return the latest recent event in which a person other than `participants` stopped being an approver.
+def _find_colleague_removal(
+    organisation_id: UUID, participants: list[Person], permission: str = APPROVE
+) -> Event | None:
+    """Return the latest recent event in which a person other than `participants` lost `permission`.
 
     People who never accepted their invitation are ignored.
     """
     # Erasing a person also closes their membership, which must not make them look as if they had never joined.
     people = Person.objects.filter(organisation_id=organisation_id, erased_at=None)
     never_joined = people.exclude(membership=Membership.ACCEPTED)
-    for event in list_recent_removals(organisation_id):
+    for event in list_recent_removals(organisation_id, permission):
         ignored_ids = {str(person.pk) for person in (*participants, *never_joined)}
         if _affects_colleague(event, ignored_ids):
             return event
@@ -110,16 +132,16 @@ def _affects_colleague(removal: Event, ignored_ids: set[str]) -> bool:
     return members.exclude(pk__in=ignored_ids).exists() or later_departures.exclude(subject_id__in=ignored_ids).exists()
 
 
-def _removes_approver(event: Event) -> bool:
-    """Return whether the event took the permission to approve from a role or a person, in any scope."""
+def _removes_permission(event: Event, permission: str) -> bool:
+    """Return whether the event took the permission from a role or a person, in any scope."""
     details = RoleDetails.parse(event.details)
     if details.removed_permissions:
-        return APPROVE in details.removed_permissions
+        return permission in details.removed_permissions
 
     # Earlier versions did not record which permissions a person lost, so use the roles as they are now.
-    approver_roles = Role.objects.filter(organisation_id=event.organisation_id, permission_codes__contains=[APPROVE])
+    roles = Role.objects.filter(organisation_id=event.organisation_id, permission_codes__contains=[permission])
     if event.kind == ROLE_REVOKED.name:
-        return approver_roles.filter(name=details.role_name).exists()
+        return roles.filter(name=details.role_name).exists()
     if event.kind == PERSON_DEACTIVATED.name:
-        return RoleAssignment.objects.filter(role__in=approver_roles, person_id=event.subject_id).exists()
+        return RoleAssignment.objects.filter(role__in=roles, person_id=event.subject_id).exists()
     return False

@@ -1,71 +1,93 @@
 """Detects whether a rule change leads to fewer or different approvers. No I/O.
 
-The rule sets before and after are compared in every situation that their conditions can distinguish. This catches any
-kind of weakening: retiring a rule, narrowing its conditions, or adding one that waives approval.
+The rule sets before and after are compared in every situation that their conditions can distinguish. This catches
+retiring or narrowing a rule, including one that outranks a waiver (a rule that requires no approval).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
+from typing import NamedTuple
 
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import APPROVE
 from apps.approvals.models import Rule
+from apps.approvals.rules.descriptions import requires_approval
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, Situation, rule_matches, to_candidate
 from apps.approvals.rules.precedence import satisfies, select_rule
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
-from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES
 
-UNMATCHED = "elsewhere"  # a kind, scope or procedure that no rule names
+# Stands for any kind, severity, playbook or ID that no rule names. Validation rejects an empty condition value.
+UNMATCHED = ""
 
 
-def find_weakened_situation(
-    rules_before: Sequence[Rule], rules_after: Sequence[Rule], roles: Sequence[Role]
-) -> Situation | None:
-    """Return an example of a request that needs weaker approval under `rules_after` than before, or None."""
+class Weakening(NamedTuple):
+    """A hypothetical request that a change makes easier to approve, and whether a waiver then decides it."""
+
+    situation: Situation
+    is_waived: bool
+
+
+class RuleOutcome(NamedTuple):
+    """What a set of rules requires of one request. `acknowledgement_roles` are those of the deciding waiver."""
+
+    requirement: ApprovalRequirement
+    is_waived: bool = False
+    acknowledgement_roles: frozenset[str] = frozenset()
+
+    def is_weaker_than(self, other: RuleOutcome) -> bool:
+        loses_acknowledgement = self.is_waived and not self.acknowledgement_roles >= other.acknowledgement_roles
+        return loses_acknowledgement or not satisfies(self.requirement, other.requirement)
+
+
+def list_weakenings(
+    rules_before: Sequence[Rule],
+    rules_after: Sequence[Rule],
+    roles: Sequence[Role],
+    *,
+    reviewed_rules: Sequence[Rule] | None = None,
+) -> list[Weakening]:
+    """Return examples of the requests that need weaker approval under `rules_after` than before.
+
+    `reviewed_rules` is the result that an approver agreed to. A request that is no weaker than that is left out.
+    """
     # Without a rule, a production rollback needs one vote from any role that may approve.
     default_requirement: ApprovalRequirement = {
         "any_of": sorted(role.slug for role in roles if APPROVE in role.permission_codes),
         "needed": 1,
     }
-    all_rules = [*rules_before, *rules_after]
-    changed_rules = [rule for rule in all_rules if not _is_unchanged(rule, all_rules)]
+    both_versions = [*rules_before, *rules_after]
+    changed_rules = [rule for rule in both_versions if not _is_unchanged(rule, both_versions)]
+    rule_sets = [rules_after, rules_before] if reviewed_rules is None else [rules_after, rules_before, reviewed_rules]
 
+    weakenings = []
     checked_keys = set()
-    for situation in _iter_situations(all_rules, changed_rules):  # hypothetical approval requests
-        matches_before = [rule for rule in rules_before if rule_matches(rule, situation)]
-        matches_after = [rule for rule in rules_after if rule_matches(rule, situation)]
+    for situation in _iter_situations([*both_versions, *(reviewed_rules or [])], changed_rules):
+        matches = [[rule for rule in rules if rule_matches(rule, situation)] for rules in rule_sets]
         # The required approvers depend only on these values, so each combination is compared once.
-        outcome_key = (
-            tuple(map(_get_fingerprint, matches_before)),
-            tuple(map(_get_fingerprint, matches_after)),
-            _is_production_start(situation),
-            situation.impacts,
-        )
+        matching_ids = tuple(tuple(rule.pk for rule in rules) for rules in matches)
+        outcome_key = (matching_ids, _is_production_start(situation), situation.impacts)
         if outcome_key in checked_keys:
             continue
         checked_keys.add(outcome_key)
 
-        requirement_after = _get_requirement(matches_after, situation, default_requirement)
-        requirement_before = _get_requirement(matches_before, situation, default_requirement)
-        if not satisfies(requirement_after, requirement_before):
-            return situation
-    return None
+        outcome_after, *accepted_outcomes = [_get_outcome(rules, situation, default_requirement) for rules in matches]
+        if all(outcome_after.is_weaker_than(outcome) for outcome in accepted_outcomes):
+            weakenings.append(Weakening(situation, outcome_after.is_waived))
+    return weakenings
 
 
-def _get_requirement(
-    rules: Sequence[Rule], situation: Situation, default_requirement: ApprovalRequirement
-) -> ApprovalRequirement:
-    """Return the approvers that a request needs under its matching `rules`, or {} if it needs no approval."""
+def _get_outcome(rules: Sequence[Rule], situation: Situation, default_requirement: ApprovalRequirement) -> RuleOutcome:
+    """Return what a request needs under its matching `rules`."""
     candidates = [to_candidate(rule, situation) for rule in rules]
-    selection = select_rule(candidates)
-    if selection and expand_slots(selection.required_approvers):  # at least one vote is required
-        return selection.required_approvers
-    # A production rollback needs approval by default, unless a rule explicitly says that it needs none.
-    is_waived = any(candidate.waives_approval for candidate in candidates)
-    uses_default = _is_production_start(situation) and not is_waived
-    return default_requirement if uses_default else {}
+    # Self-approval outranks every rule but applies only to a team of one, so it would hide changes from a larger team.
+    selection = select_rule([candidate for candidate in candidates if not candidate.is_single_operator])
+    if selection is None:
+        return RuleOutcome(default_requirement if _is_production_start(situation) else {})
+    if expand_slots(selection.required_approvers):  # at least one vote is required
+        return RuleOutcome(selection.required_approvers)
+    return RuleOutcome({}, is_waived=True, acknowledgement_roles=frozenset(selection.winner.acknowledgement_roles))
 
 
 def _is_production_start(situation: Situation) -> bool:
@@ -74,28 +96,35 @@ def _is_production_start(situation: Situation) -> bool:
 
 def _iter_situations(rules: Sequence[Rule], changed_rules: Sequence[Rule]) -> Iterator[Situation]:
     """Yield hypothetical requests that a changed rule matches, one for each combination of the rules' conditions."""
-    kinds: set[str] = set()
-    for rule in changed_rules:
-        kinds.update(rule.kinds or REQUEST_KINDS)  # a rule without kinds matches all of them
-    procedures = {UNMATCHED}  # playbook slugs; UNMATCHED stands for any playbook that no rule names
-    impacts: set[str] = set()
+    kinds = {"rollback.start", UNMATCHED}
+    severities = {UNMATCHED}
+    procedures = {UNMATCHED}  # playbook slugs
     for rule in rules:
+        kinds.update(rule.kinds)
+        severities.update(rule.severities)
         procedures.update(rule.procedures)
-        impacts.update(rule.impacts)
-    impact_sets = [frozenset[str]()]  # no impact, then each impact on its own
-    impact_sets += [frozenset({impact}) for impact in sorted(impacts)]
-    severities = [*SEVERITIES, ""]  # a request outside an incident has no severity
 
-    combinations = product(sorted(kinds), severities, sorted(procedures), _list_scopes(rules), impact_sets)
-    for kind, severity, procedure, scope, impact_set in combinations:
+    conditions = product(
+        sorted(kinds), sorted(severities), sorted(procedures), _list_scopes(rules), _list_impact_sets(rules)
+    )
+    for kind, severity, procedure, scope, impact_set in conditions:
         situation = Situation(kind, severity, procedure, (scope,), impact_set)
         if any(rule_matches(rule, situation) for rule in changed_rules):
             yield situation
 
 
+def _list_impact_sets(rules: Sequence[Rule]) -> list[frozenset[str]]:
+    """Return no impact, each impact on its own, and the pairs in which a rule for one outranks a waiver for another."""
+    impacts = {impact for rule in rules for impact in rule.impacts}
+    waived_impacts = {impact for rule in rules if not requires_approval(rule) for impact in rule.impacts}
+    singles = [frozenset({impact}) for impact in sorted(impacts)]
+    pairs = [single | {impact} for single, impact in product(singles, sorted(waived_impacts))]
+    return list(dict.fromkeys([frozenset[str](), *singles, *pairs]))
+
+
 def _list_scopes(rules: Iterable[Rule]) -> list[EnvironmentScope]:
     """Return a sample scope for each environment, service and environment kind that the rules can tell apart."""
-    kinds = {PRODUCTION, UNMATCHED}  # UNMATCHED stands for any value that no rule names
+    kinds = {PRODUCTION, UNMATCHED}
     id_pairs = {(UNMATCHED, UNMATCHED)}  # (environment ID, service ID)
     for rule in rules:
         kinds.update(rule.environment_kinds)

@@ -32,8 +32,8 @@ from apps.core.forms import capture_form_errors
 from apps.core.pickers.picker import Picker
 
 APPROVAL_REQUIRED_MESSAGE = (
-    "The rules have not changed yet. This change reduces or replaces required approvers, so another user "
-    "must approve it first."
+    "The rules have not changed yet. This change waives approval, or reduces or replaces required approvers, so "
+    "another user must approve it first."
 )
 ACTIVE_RULES = Rule.objects.filter(active=True).select_related("organisation", "service", "environment__service")
 
