@@ -5,8 +5,6 @@ for the first `reverse()` takes longer than that. Any write can reach such code 
 """
 
 import gc
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 from django.template import engines
 from django.urls import get_resolver
@@ -17,18 +15,6 @@ from apps.playbooks.definition import catalogue
 from apps.playbooks.shipped import load_built_in
 
 
-@contextmanager
-def _pause_garbage_collection() -> Iterator[None]:
-    """Suspend collection while long-lived objects are created, then exclude them from it."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
-
-
-@_pause_garbage_collection()
 def warm_up(*module_names: ModuleName) -> None:
     """Load hooks, URLs, template libraries, time zones, providers and shipped playbooks. Runs no queries.
 
@@ -41,3 +27,4 @@ def warm_up(*module_names: ModuleName) -> None:
     get_zone_names()
     catalogue.get_installed_catalogue()
     load_built_in()
+    gc.freeze()  # these objects live as long as the process, so exclude them from garbage collection
