@@ -13,8 +13,10 @@ from rollback_portal.instance.privileges import DatabaseUser
 
 PYTHON = sys.executable
 WORKER_THREADS = 4  # concurrent rollbacks per worker
-# glibc gives threads up to eight heaps per core, each of which keeps freed memory. Under the GIL, two are enough.
-MALLOC_DEFAULTS = {"MALLOC_ARENA_MAX": "2"}
+MEMORY_SAVING_DEFAULTS = {
+    "MALLOC_ARENA_MAX": "2",  # glibc's default is eight heaps per core, each of which keeps freed memory
+    "PYTHONNODEBUGRANGES": "1",  # tracebacks name the line but not the column, which saves 3 MB per process
+}
 RUNNER_FINAL_EXIT_CODES = (2, 3)  # misconfigured, revoked
 
 
@@ -134,4 +136,4 @@ def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
 
 def _build_server_env(env: Mapping[str, str]) -> dict[str, str]:
     """Return the web server's or a worker's variables. Neither gets the table owner's URL, which could alter tables."""
-    return MALLOC_DEFAULTS | {name: value for name, value in env.items() if name != OWNER_URL_VARIABLE}
+    return MEMORY_SAVING_DEFAULTS | {name: value for name, value in env.items() if name != OWNER_URL_VARIABLE}

@@ -5,6 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
+from django.db import connection
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
 from django.test import Client
 
 from rollback_portal import health
@@ -30,3 +33,12 @@ def test_responsive_broker_is_reported_up() -> None:
 
 def test_without_worker_only_pages_are_ready(db: None) -> None:
     assert [Client().get(url).status_code for url in ("/readyz", "/readyz?for=pages")] == [503, 200]
+
+
+def test_unapplied_migration_is_reported(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health, "_migrations_confirmed", [])
+    loader = MigrationLoader(connection)
+    assert health._list_migration_files() == set(loader.disk_migrations) <= set(loader.applied_migrations)
+    ((app, name),) = loader.graph.leaf_nodes("sessions")
+    MigrationRecorder(connection).record_unapplied(app, name)
+    assert Client().get("/readyz").json()["blockers"] == ["migrations_missing"]
