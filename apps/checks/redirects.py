@@ -122,7 +122,7 @@ def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:
     response = chain.final.response
     if chain.stop_reason or response is None or response.status not in REDIRECT_STATUSES:
         return False
-    chain.location = _resolve_location(chain.final.url, response.headers.get("location", ""))
+    chain.location = _resolve_location(chain.final, response.headers.get("location", ""))
     chain.cookies.update(SET_COOKIE_RE.findall(response.headers.get("set-cookie", "")))
     chain.stop_reason = _find_stop_reason(chain, route)
     return chain.stop_reason is None
@@ -159,17 +159,18 @@ def _find_stop_reason(chain: RedirectChain, route: ProbeRoute | None) -> StopRea
     return None
 
 
-def _resolve_location(url: str, location: str) -> str:
+def _resolve_location(hop: http.ProbeResult, location: str) -> str:
     """Return the absolute URL that a Location header names, or "" if it is not a valid HTTP URL."""
     if not location:
         return ""
+    encoding = "latin-1" if hop.via_runner else "utf-8"  # as the header was decoded
     try:
-        target = urldefrag(urljoin(url, quote(location, safe=URL_PUNCTUATION))).url
+        target = urldefrag(urljoin(hop.url, quote(location, safe=URL_PUNCTUATION, encoding=encoding))).url
         endpoint = egress_policy.parse_host_and_port(target)
     except (ValueError, egress_policy.AddressNotAllowedError):
         return ""
     # An application behind a TLS proxy often names itself with http://, which the proxy then redirects to HTTPS.
-    source, parts = urlsplit(url), urlsplit(target)
+    source, parts = urlsplit(hop.url), urlsplit(target)
     if source.scheme == "https" and parts.scheme == "http" and endpoint.host == source.hostname:
         is_own_port = parts.port in (None, source.port)
         return parts._replace(scheme="https", netloc=source.netloc).geturl() if is_own_port else target

@@ -53,6 +53,12 @@ def test_home_page_is_judged_by_the_page_that_it_leads_to(environment, site, sta
     assert site.paths == ["/", "/app/", "/sign%20in?token=secret"]
 
 
+def test_location_in_raw_utf8_is_percent_encoded(environment, site):
+    site.redirects = {"/": "/entrée".encode().decode("latin-1")}
+    assert run_check(environment, HOME).passed
+    assert site.paths == ["/", "/entr%C3%A9e"]
+
+
 def test_public_url_with_a_path_is_a_home_page(environment, site):
     environment.public_url += "/shop"
     site.redirects = {"/shop/": "/login"}

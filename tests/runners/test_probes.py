@@ -159,6 +159,9 @@ def test_redirects_are_followed_through_a_real_runner(site, start_runner, monkey
     assert run_check(environment, check).passed is False
     assert probe_environment(environment).detail == "/ redirected to /login, which returned 500"
 
+    site.redirects = {"/": "/entrée".encode().decode("latin-1")}  # sent as raw UTF-8
+    assert run_check(environment, check).message.startswith("/ redirected to /entr%C3%A9e, which")
+
     site.redirects = {"/": "/"}
     assert run_check(environment, check).passed is False
     site.cookie = "session=1"
