@@ -116,10 +116,12 @@ class Startup:
             self._start_simulators()
             self._start_databases()
             self._wait_for_simulators()  # their addresses are part of the application's settings
-            self._preload_application()
+            self._preload(children.build_web(self._listen_address, self._env))
         else:
-            self._preload_application()
+            self._preload(children.build_web(self._listen_address, self._env))
             self._start_databases()
+        # On two cores, an earlier worker would slow down the creation of the database, for which everything waits.
+        self._preload(children.build_worker(1, self._env))
         setup_url = self._prepare_database()
 
         # Save the configuration for management commands that run in another shell.
@@ -191,14 +193,10 @@ class Startup:
             self._supervisor.run_once(children.build_setup_link(self._env, stdout_path=output_path))
         return output_path.read_text().strip()
 
-    def _preload_application(self) -> None:
-        """Let the web server and the first worker load their code while the embedded database is prepared."""
-        if self._servers.embeds_database:  # otherwise they need the instance ID that `prepare` reads from the database
-            self._start_web_and_first_worker(held=True)
-
-    def _start_web_and_first_worker(self, *, held: bool) -> None:
-        self._supervisor.start(children.build_web(self._listen_address, self._env), held=held)
-        self._supervisor.start(children.build_worker(1, self._env), held=held)
+    def _preload(self, child: children.ChildSpec) -> None:
+        """Let the web server or a worker load its code while the embedded database is prepared."""
+        if self._servers.embeds_database:  # otherwise it needs the instance ID that `prepare` reads from the database
+            self._supervisor.start(child, held=True)
 
     def _start_application(self) -> None:
         """Start or release the web server and workers, and wait until they are ready."""
@@ -206,7 +204,8 @@ class Startup:
             if self._servers.embeds_database:
                 self._supervisor.release_held()
             else:
-                self._start_web_and_first_worker(held=False)
+                self._supervisor.start(children.build_web(self._listen_address, self._env))
+                self._supervisor.start(children.build_worker(1, self._env))
             for number in range(2, self._options.workers + 1):
                 self._supervisor.start(children.build_worker(number, self._env))
             self._supervisor.wait_for(
