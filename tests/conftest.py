@@ -21,7 +21,7 @@ from django.test.client import store_rendered_templates
 
 from apps.approvals.requests.handlers import register_decision_handlers
 from apps.core.discovery import discover
-from tests import db_cleanup, prepared_statements, template
+from tests import db_cleanup, db_connections, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
@@ -70,7 +70,7 @@ def pytest_configure() -> None:
     """
     settings.WHITENOISE_AUTOREFRESH = True  # or each test client scans all static files first
     options = settings.DATABASES["default"]["OPTIONS"]
-    options["options"] += f" -c idle_in_transaction_session_timeout=0 {prepared_statements.GENERIC_PLAN_OPTION}"
+    options["options"] += " -c idle_in_transaction_session_timeout=0"
     sys.addaudithook(block_remote_connections)
     # Test workloads name images at real registries. The variable covers subprocesses, which lack the audit hook.
     settings.PUBLIC_REGISTRY_CHECKS = False
@@ -82,7 +82,7 @@ def pytest_configure() -> None:
     )
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = store_top_level_context
-    prepared_statements.patch_psycopg()
+    db_connections.configure()
 
 
 def pytest_collection() -> None:
@@ -121,7 +121,6 @@ def immediate_event_sequencing(request: pytest.FixtureRequest) -> None:
     """
     if "db" in request.fixturenames or request.node.get_closest_marker("django_db"):
         request.getfixturevalue("db")
-    prepared_statements.keep_across_rollbacks = connection.in_atomic_block
     if connection.in_atomic_block:
         with connection.cursor() as cursor:
             cursor.execute("SET CONSTRAINTS event_is_chained IMMEDIATE")
