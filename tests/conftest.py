@@ -25,6 +25,7 @@ from tests import db_cleanup, db_connections, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
+    "tests.db_snapshots",
     "tests.simulators",
     "tests.exclusive",
     "tests.scheduling",

@@ -15,18 +15,17 @@ STATIC_TABLES = frozenset({"django_content_type", "auth_permission"})  # identic
 def delete_all_rows(test: Any) -> None:
     """Empty the tables with DELETE. TRUNCATE would create new files and invalidate cached query plans."""
     with constraints_disabled() as cursor:
-        if tables := list_non_empty_tables(cursor):
+        cursor.execute(_build_non_empty_query())
+        if tables := [table for (table,) in cursor.fetchall()]:
             cursor.execute("; ".join(f"DELETE FROM {table}" for table in tables))
 
 
-def list_non_empty_tables(cursor: Any) -> list[str]:
-    """Return the tables that have rows, excluding STATIC_TABLES."""
-    cursor.execute(_build_non_empty_query())
-    return [table for (table,) in cursor.fetchall()]
-
-
 @cache
-def _build_non_empty_query() -> str:
+def list_tables() -> list[str]:
+    """Return the quoted names of the models' tables, excluding STATIC_TABLES."""
     tables = set(connection.introspection.django_table_names(only_existing=True, include_views=False)) - STATIC_TABLES
-    quoted_tables = map(connection.ops.quote_name, sorted(tables))
-    return " UNION ALL ".join(f"SELECT '{table}' WHERE EXISTS (SELECT FROM {table})" for table in quoted_tables)
+    return [connection.ops.quote_name(table) for table in sorted(tables)]
+
+
+def _build_non_empty_query() -> str:
+    return " UNION ALL ".join(f"SELECT '{table}' WHERE EXISTS (SELECT FROM {table})" for table in list_tables())

@@ -45,9 +45,7 @@ def constraints_disabled() -> Iterator[Any]:
     connection that temporarily replaces Django's.
     """
     default_connection = connections["default"]
-    connections["default"] = (
-        default_connection if default_connection.in_atomic_block else _get_replica_role_connection()
-    )
+    connections["default"] = default_connection if default_connection.in_atomic_block else get_replica_role_connection()
     try:
         with transaction.atomic(), connection.cursor() as cursor:
             if default_connection.in_atomic_block:
@@ -58,7 +56,8 @@ def constraints_disabled() -> Iterator[Any]:
 
 
 @cache
-def _get_replica_role_connection() -> Any:
+def get_replica_role_connection() -> Any:
+    """Return a second connection to the test database, on which triggers and foreign key checks do not run."""
     replica_connection = connections["default"].copy()
     options = replica_connection.settings_dict["OPTIONS"]
     options |= {"pool": False, "options": f"{options['options']} -c session_replication_role=replica"}

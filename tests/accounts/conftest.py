@@ -14,6 +14,7 @@ from apps.accounts.models import Organisation, Person
 from rollback_portal.environment import SingleSignOnConfig
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
 from tests.accounts.sso_flow import SSO_CALLBACK_PATH
+from tests.db_snapshots import shared_rows
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, run_provider
 
 
@@ -23,17 +24,20 @@ def _fast_password_hashing(settings: Any) -> None:
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Organisation:
     return OrganisationFactory(slug="harbour", name="Harbour")
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Organisation) -> Person:
     """The administrator."""
     return PersonFactory(organisation=team, name="Ada Admin", email="ada@harbour.example", roles=["admin"])
 
 
 @pytest.fixture
+@shared_rows()
 def rae(team: Organisation) -> Person:
     """The reliability partner."""
     return PersonFactory(
@@ -42,12 +46,14 @@ def rae(team: Organisation) -> Person:
 
 
 @pytest.fixture
+@shared_rows()
 def sam(team: Organisation) -> Person:
     """A stakeholder, who may only follow the status."""
     return PersonFactory(organisation=team, name="Sam Stakeholder", email="sam@harbour.example", roles=["stakeholder"])
 
 
 @pytest.fixture
+@shared_rows()
 def mallory(db: None) -> Person:
     """An administrator of another organisation."""
     other_organisation = OrganisationFactory(slug="elsewhere", name="Elsewhere")

@@ -14,7 +14,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.db_snapshots import restore_or_build
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 TWO_APPROVER_RULE: Mapping[str, Any] = {"all_of": ["founder", "client-success-lead"]}
@@ -57,12 +57,9 @@ def expire_recent_sign_in(browser: Client) -> None:
 
 
 @pytest.fixture
+@shared_rows(max_age_seconds=300)
 def team(transactional_db: None) -> Team:
     """The team, with committed permissions."""
-    return restore_or_build("team", _create_team)
-
-
-def _create_team() -> Team:
     organisation = OrganisationFactory(slug="mavericks")
     people = {
         name: PersonFactory(organisation=organisation, name=name.capitalize(), roles=[role])

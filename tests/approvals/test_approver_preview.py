@@ -15,6 +15,7 @@ from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
 
@@ -36,6 +37,7 @@ MAX_QUERIES = 30
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Any:
     return OrganisationFactory()
 
@@ -47,6 +49,7 @@ def ada(team: Any) -> Any:
 
 
 @pytest.fixture
+@shared_rows()
 def production(team: Any) -> Any:
     return EnvironmentFactory(service=ServiceFactory(organisation=team, slug="portal"))
 

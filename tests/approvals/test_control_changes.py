@@ -30,6 +30,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 
@@ -37,11 +38,13 @@ TWO_APPROVER_RULE = {"name": "Two", "kinds": ["rollback.start"], "all_of": ["cto
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Organisation:
     return OrganisationFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Any) -> Person:
     """An administrator who is also an incident commander."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin", "incident-commander"])

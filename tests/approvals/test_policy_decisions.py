@@ -23,6 +23,7 @@ from apps.approvals.rules.slots import expand_slots
 from apps.approvals.rules.standard_rules import PERSONAL_DATA_RULE, create_missing_rules
 from apps.approvals.rules.vocabulary import IMPACTS, REQUEST_KINDS
 from tests.accounts.factories import OrganisationFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 ROLES = st.lists(st.sampled_from(["cto", "founder", "lead", "commander"]), unique=True, max_size=3)
@@ -159,6 +160,7 @@ def test_satisfies_compares_requirements(strict: dict[str, Any], mild: dict[str,
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Any:
     return OrganisationFactory()
 

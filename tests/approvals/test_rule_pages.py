@@ -13,17 +13,20 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 RESTORES = {"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]}
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Any:
     return OrganisationFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Any) -> Any:
     """An administrator."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])

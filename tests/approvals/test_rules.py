@@ -16,17 +16,20 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.demo.team_rules import TEAM_RULES
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 TWO_APPROVER_RULE = {"name": "Two in production", "environment_kinds": ["production"], "all_of": ["founder", "cto"]}
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Any:
     return OrganisationFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Any) -> Any:
     """An administrator."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])

@@ -29,10 +29,12 @@ from tests.accounts.support.visibility import create_shop_only_person
 from tests.assistants.support.client import LIST_TOOLS, Assistant
 from tests.communications.support.public import create_probe_round
 from tests.conventions.sources import DOCS, ROOT, list_module_paths
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 
 @pytest.fixture
+@shared_rows()
 def rae(db):
     return PersonFactory(name="Rae", roles=["incident-commander"])
 

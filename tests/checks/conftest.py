@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
 
 GOOD_DEPLOYMENT_ID = "dpl_4Hc9nWbK"
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db, provider_simulators):
     """Production, with its public URL on the simulated site, where the broken release v2.31.0 is live."""
     site = f"{provider_simulators.get_url('site')}/motion-mavericks"

@@ -10,6 +10,7 @@ from apps.deployments.models import Deployment
 from rollback_portal.client import verification
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import InProcessOpener, run_cli
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.conftest import scenario
 
@@ -17,11 +18,13 @@ __all__ = ["run_cli", "scenario"]
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db):
     return EnvironmentFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def admin(environment):
     return PersonFactory(organisation=environment.organisation, roles=["admin"])
 

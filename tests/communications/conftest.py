@@ -8,6 +8,7 @@ from apps.communications.chat import accounts
 from rollback_portal.sdk.capabilities.chat import ChatInteraction
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import MIA, Workspace, extract_path
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.stage import api_client_for, browser_for, ian, mallory, stella
 from tests.providers.factories import ConnectionFactory
@@ -16,6 +17,7 @@ __all__ = ["api_client_for", "browser_for", "ian", "mallory", "stella"]
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db, provider_simulators):
     organisation = OrganisationFactory(slug="motion", name="Motion Mavericks")
     chat = ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider="slack", name="Slack")
@@ -39,6 +41,7 @@ def slack(chat, provider_simulators):
 
 
 @pytest.fixture
+@shared_rows()
 def mia(environment):
     return PersonFactory(organisation=environment.organisation, roles=["founder"], name=MIA)
 

@@ -47,6 +47,7 @@ from tests.communications.support.subscribing import (
     mail,
     organisation,
 )
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.support.scope import create_member
 from tests.providers.factories import ConnectionFactory
@@ -112,11 +113,13 @@ def maintenance(organisation, environment, ada, rule, ian):
 
 
 @pytest.fixture
+@shared_rows()
 def billing_chat(organisation, provider_simulators):
     return ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider="slack", name="Other")
 
 
 @pytest.fixture
+@shared_rows()
 def billing(organisation, billing_chat):
     return create_production_environment(organisation, slug="billing", connections={"chat": billing_chat})
 

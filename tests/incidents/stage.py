@@ -5,25 +5,30 @@ from __future__ import annotations
 import pytest
 
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db):
     return create_production_environment()
 
 
 @pytest.fixture
+@shared_rows()
 def ian(environment):
     return PersonFactory(organisation=environment.organisation, roles=["incident-commander"], name="Ian Commander")
 
 
 @pytest.fixture
+@shared_rows()
 def stella(environment):
     return PersonFactory(organisation=environment.organisation, roles=["stakeholder"], name="Stella Stake")
 
 
 @pytest.fixture
+@shared_rows()
 def mallory(db):
     """An admin of another organisation."""
     return PersonFactory(organisation=OrganisationFactory(), roles=["admin"], name="Mallory")

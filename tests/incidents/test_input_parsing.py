@@ -18,6 +18,7 @@ from apps.incidents.models import Incident
 from apps.readiness import deploy_gate
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory
 from tests.html import compact_html
 
@@ -26,6 +27,7 @@ INCIDENT_PAYLOAD = {"title": "Share links fail", "severity": "P1", "service": "p
 
 
 @pytest.fixture
+@shared_rows()
 def admin(environment):
     return PersonFactory(organisation=environment.organisation, name="Ada Admin", roles=["admin", "incident-commander"])
 

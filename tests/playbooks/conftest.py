@@ -9,21 +9,25 @@ from django.test import Client
 
 from apps.accounts.models import Organisation, Person
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
+from tests.db_snapshots import shared_rows
 
 
 @pytest.fixture
+@shared_rows()
 def mavericks(db: None) -> Organisation:
     """Return the organisation under test."""
     return OrganisationFactory(slug="motion-mavericks", name="Motion Mavericks")
 
 
 @pytest.fixture
+@shared_rows()
 def rae(mavericks: Organisation) -> Person:
     """Return the reliability partner, who edits and publishes."""
     return PersonFactory(organisation=mavericks, name="Rae", roles=["reliability-partner"])
 
 
 @pytest.fixture
+@shared_rows()
 def ivo(mavericks: Organisation) -> Person:
     """Return the incident commander, who reads playbooks."""
     return PersonFactory(organisation=mavericks, name="Ivo", roles=["incident-commander"])
@@ -42,6 +46,7 @@ def sam(mavericks: Organisation) -> Person:
 
 
 @pytest.fixture
+@shared_rows()
 def mallory(db: None) -> Person:
     """Return the administrator of another organisation."""
     return PersonFactory(organisation=OrganisationFactory(slug="elsewhere"), name="Mallory", roles=["admin"])

@@ -8,6 +8,7 @@ from django.utils import timezone
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.stage import api_client_for, browser_for, ian, mallory, stella
 from tests.providers.factories import ConnectionFactory
@@ -16,6 +17,7 @@ __all__ = ["api_client_for", "browser_for", "ian", "mallory", "stella"]
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db, provider_simulators):
     organisation = OrganisationFactory(slug="motion-mavericks")
     tracker = ConnectionFactory(
@@ -25,6 +27,7 @@ def environment(db, provider_simulators):
 
 
 @pytest.fixture
+@shared_rows()
 def tom(environment):
     return PersonFactory(organisation=environment.organisation, roles=["technical-lead"], name="Tom Lead")
 

@@ -23,7 +23,7 @@ from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.db_snapshots import restore_or_build
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.fleet import Fleet, build_fleet
@@ -155,9 +155,7 @@ def _disable_notifications(request: pytest.FixtureRequest, monkeypatch: pytest.M
 def scenario(transactional_db: None, provider_simulators: Any, fast_engine: None) -> Scenario:
     """A service with a bad release live and an open incident."""
     provider_simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
-    return Scenario(
-        provider_simulators, *restore_or_build("stage", lambda: _create_scenario_objects(provider_simulators))
-    )
+    return Scenario(provider_simulators, *_create_scenario_objects(provider_simulators))
 
 
 @pytest.fixture
@@ -166,6 +164,7 @@ def fleet(transactional_db: None, provider_simulators: Any, fast_engine: None) -
     return build_fleet(provider_simulators)
 
 
+@shared_rows(max_age_seconds=300)
 def _create_scenario_objects(outside: Any) -> tuple[Any, ...]:
     """Create the values of all `Scenario` fields except the simulators, in field order."""
     organisation = OrganisationFactory(slug="motion-mavericks")

@@ -23,7 +23,7 @@ from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.db_snapshots import restore_or_build
+from tests.db_snapshots import shared_rows
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
@@ -137,7 +137,7 @@ def build_fleet(outside: Any) -> Fleet:
     """Register the accounts with the simulators, and create or restore the rows."""
     outside.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
     accounts = {name: _join(outside, name) for name in ENVIRONMENTS}
-    return Fleet(outside, *restore_or_build("fleet", lambda: _create_rows(outside, accounts)))
+    return Fleet(outside, *_create_rows(outside, accounts))
 
 
 def _join(outside: Any, name: str) -> dict[str, Any]:
@@ -147,13 +147,15 @@ def _join(outside: Any, name: str) -> dict[str, Any]:
         for index, version in enumerate(VERSIONS)
     ]
     outside.run_action("site", "join", organisation=name, releases=releases)
-    return outside.run_action("vercel", "join", organisation=name, releases=releases)
+    account = outside.run_action("vercel", "join", organisation=name, releases=releases)
+    return {"settings": account["settings"], "credentials": account["credentials"]}
 
 
 def _get_commit(service: str, index: int) -> str:
     return f"{service.encode().hex()}{index}".ljust(40, "a")
 
 
+@shared_rows(max_age_seconds=300)
 def _create_rows(outside: Any, accounts: dict[str, Any]) -> tuple[Any, ...]:
     organisation = OrganisationFactory(slug="fleet")
     rae, ava, cleo = (

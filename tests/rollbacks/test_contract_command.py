@@ -21,6 +21,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Finding
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 from tests.providers.hosts.catalogue import HOSTS, Host
 from tests.providers.hosts.driver import HostDriver
@@ -43,6 +44,7 @@ def driver(host: Host, provider_simulators: Simulators) -> HostDriver:
 
 
 @pytest.fixture
+@shared_rows()
 def admin() -> Person:
     return PersonFactory(roles=["admin"])
 

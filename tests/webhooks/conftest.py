@@ -3,6 +3,7 @@
 import pytest
 
 from tests.accounts.conftest import ada, make_api_client, mallory, team
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.conftest import allow_loopback, serve
 from tests.providers.raw import respond_with
@@ -13,6 +14,7 @@ __all__ = ["ada", "allow_loopback", "fleet", "mallory", "scenario", "serve", "te
 
 
 @pytest.fixture
+@shared_rows()
 def environment(team):
     return EnvironmentFactory(service=ServiceFactory(organisation=team, slug="shop"))
 

@@ -19,6 +19,7 @@ from apps.playbooks.models import Playbook, Revision
 from rollback_portal.client import command_line
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.client.support.command_line import InProcessOpener
+from tests.db_snapshots import shared_rows
 from tests.playbooks.conftest import ivo, mallory, mavericks, rae
 
 __all__ = ["ivo", "mallory", "mavericks", "rae"]
@@ -114,6 +115,7 @@ def repository(folder: Path) -> Path:
 
 
 @pytest.fixture
+@shared_rows()
 def bot(mavericks: Any, ivo: Person) -> Person:
     """Return the user whose token the pipeline has. With a second commander, the examples have no warnings."""
     PersonFactory(organisation=mavericks, roles=["incident-commander"])

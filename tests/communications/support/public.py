@@ -10,6 +10,7 @@ from django.utils import timezone
 from apps.checks.models import ProbeRound
 from apps.communications.status_page import public_page
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 
 PAGE = "/status/motion/"
 
@@ -25,6 +26,7 @@ def create_probe_round(environment, *, failures=0, seconds_ago=0):
 
 
 @pytest.fixture
+@shared_rows()
 def amy(environment):
     return PersonFactory(organisation=environment.organisation, roles=["admin"], name="Amy Admin")
 

@@ -8,6 +8,7 @@ from apps.communications.notifications import delivery
 from apps.communications.status_page import public_page
 from apps.communications.subscribers import subscriptions
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
 
@@ -15,11 +16,13 @@ ADA = "ada@agency.example"
 
 
 @pytest.fixture
+@shared_rows()
 def amy(environment):
     return PersonFactory(organisation=environment.organisation, roles=["admin"], name="Amy Admin")
 
 
 @pytest.fixture
+@shared_rows()
 def mail(environment, provider_simulators):
     return ConnectionFactory(
         organisation=environment.organisation, simulators=provider_simulators, provider="resend", name="Mail"
@@ -27,6 +30,7 @@ def mail(environment, provider_simulators):
 
 
 @pytest.fixture
+@shared_rows()
 def api_environment(environment):
     """Another component of the same status page."""
     return create_production_environment(environment.organisation, slug="api")

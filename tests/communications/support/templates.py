@@ -7,6 +7,7 @@ import pytest
 from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 
 EDITOR_URL = "/message-templates/?playbook=back"
 CONTENT = """\
@@ -27,6 +28,7 @@ messages:
 
 
 @pytest.fixture
+@shared_rows()
 def author(environment):
     return PersonFactory(organisation=environment.organisation, roles=["reliability-partner"])
 

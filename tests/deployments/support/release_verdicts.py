@@ -11,6 +11,7 @@ from apps.deployments.models import Environment
 from apps.readiness.deploy_gate import evaluate_gate
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory
 
 
@@ -20,16 +21,19 @@ def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
+@shared_rows()
 def eu(production: Environment) -> Environment:
     return EnvironmentFactory(service=production.service, name="eu")
 
 
 @pytest.fixture
+@shared_rows()
 def us(production: Environment) -> Environment:
     return EnvironmentFactory(service=production.service, name="us")
 
 
 @pytest.fixture
+@shared_rows()
 def staging(production: Environment) -> Environment:
     return EnvironmentFactory(service=production.service, name="staging", kind="staging")
 

@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.detection import alert_rules, alerts
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.webhook_delivery import post_webhook
@@ -25,6 +26,7 @@ PAGERDUTY_INCIDENT = {
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db: None) -> Any:
     return EnvironmentFactory()
 

@@ -15,7 +15,7 @@ from apps.drills.models import Drill
 from apps.drills.unattended import results, schedules, starting
 from apps.rollbacks.models import Rollback
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.db_snapshots import restore_or_build
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
@@ -92,10 +92,10 @@ class DrillScenario(Scenario):
 def scenario(transactional_db, provider_simulators, fast_engine, settings):
     settings.EMAIL_BACKEND = "rollback_portal.smtp.EmailBackend"  # notifications are only queued
     provider_simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
-    rows = restore_or_build("unattended_drills", lambda: create_rows(provider_simulators))
-    return DrillScenario(provider_simulators, *rows, incident=None)
+    return DrillScenario(provider_simulators, *create_rows(provider_simulators), incident=None)
 
 
+@shared_rows(max_age_seconds=300)
 def create_rows(simulators):
     organisation = OrganisationFactory(slug="motion-mavericks")
     roles = {"Rae": "incident-commander", "Ava": "founder", "Cleo": "client-success-lead", "Mallory": "stakeholder"}

@@ -11,6 +11,7 @@ from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 
 pytestmark = pytest.mark.usefixtures("allow_loopback")
@@ -25,6 +26,7 @@ def team(db: None, settings: Any) -> Organisation:
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Organisation) -> Person:
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])
 

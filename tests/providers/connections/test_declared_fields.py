@@ -17,6 +17,7 @@ from apps.providers.views.forms import ConnectionForm, EditConnectionForm
 from rollback_portal.sdk.declarations import Field
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.providers.foreign import ForeignProvider, register, running_vendor
 
 PRIVATE_KEY = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----"
@@ -37,6 +38,7 @@ def team(db: None, monkeypatch: pytest.MonkeyPatch) -> Organisation:
 
 
 @pytest.fixture
+@shared_rows()
 def ada(team: Organisation) -> Person:
     """The administrator."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])

@@ -28,6 +28,7 @@ from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.conventions.sources import ROOT
+from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import respond_with
 from tests.runners.records import create_enrolled_runner, set_last_seen
@@ -42,16 +43,19 @@ NEW_HEADERS = {"headers": {"Authorization": "Bearer new-secret"}}
 
 
 @pytest.fixture
+@shared_rows()
 def admin():
     return PersonFactory(organisation=OrganisationFactory(), roles=["admin"])
 
 
 @pytest.fixture
+@shared_rows()
 def approver(admin):
     return PersonFactory(organisation=admin.organisation, roles=["founder"])
 
 
 @pytest.fixture
+@shared_rows()
 def connection(admin):
     return ConnectionFactory(organisation=admin.organisation, provider="http", base_url=OLD_URL, credentials=HEADERS)
 

@@ -20,6 +20,7 @@ from apps.providers.connections import webhooks
 from apps.providers.models import Connection, Delivery, Receipt
 from apps.timeline.models import Event
 from rollback_portal.sdk.webhook_signatures import MAX_CLOCK_SKEW_SECONDS, WebhookScheme
+from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 
 SECRET = "8f742231b10e8888abcd99yyyzzz85a5"
@@ -46,6 +47,7 @@ EVENT = {"type": "event_callback", "event_id": "Ev1", "team_id": "T1", "event": 
 
 
 @pytest.fixture
+@shared_rows()
 def connection(db: None) -> Connection:
     """A workspace whose signing secret we know."""
     credentials = {"bot_token": "xoxb-1", "signing_secret": SECRET}

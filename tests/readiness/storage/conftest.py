@@ -9,6 +9,7 @@ from apps.readiness import change_events, checking, evaluation
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory
 
 PASSED = CheckResult(CheckName.TARGET, ReadinessState.READY, "The target is v1.")
@@ -53,11 +54,13 @@ def evaluate(monkeypatch):
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db):
     return EnvironmentFactory(service__slug="shop")
 
 
 @pytest.fixture
+@shared_rows()
 def admin(environment):
     return PersonFactory(organisation=environment.organisation, roles=["admin"])
 
