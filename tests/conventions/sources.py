@@ -64,16 +64,25 @@ def format_locations(name: str, nodes: Iterator[ast.AST]) -> list[str]:
 
 def iter_text_files() -> Iterator[tuple[str, str]]:
     """Yield (name, text) for every text file in the project, excluding vendored and generated files."""
-    for path in sorted(ROOT.rglob("*")):
-        parts = path.relative_to(ROOT).parts
-        if EXCLUDED_DIRS & set(parts) or parts[0].startswith(".data") or "_cache" in parts[0] or not path.is_file():
-            continue
+    for path in _iter_project_files(ROOT):
         if path.suffix in {".lock", ".woff2", ".png", ".ico", ".pyc"} or path.name == "package-lock.json":
             continue
         try:
             yield get_relative_path(path), path.read_text()
         except UnicodeDecodeError:
             continue
+
+
+def _iter_project_files(directory: Path) -> Iterator[Path]:
+    """Yield files in order, without entering excluded directories, which hold most of the files."""
+    for path in sorted(directory.iterdir()):
+        is_generated = directory == ROOT and (path.name.startswith(".data") or "_cache" in path.name)
+        if path.name in EXCLUDED_DIRS or is_generated:
+            continue
+        if path.is_file():
+            yield path
+        elif path.is_dir() and not path.is_symlink():
+            yield from _iter_project_files(path)
 
 
 def read_document(name: str) -> str:
