@@ -108,6 +108,7 @@ def django_db_setup(django_test_environment: None, django_db_blocker: Any) -> It
     """Give this process a private copy of the template database. It is discarded with the server."""
     with django_db_blocker.unblock():
         template.clone(f"test_portal_{os.environ.get('PYTEST_XDIST_WORKER', 'alone')}")
+        db_cleanup.disable_autovacuum()
     yield
     with django_db_blocker.unblock():
         for db_connection in connections.all():
@@ -125,6 +126,13 @@ def immediate_event_sequencing(request: pytest.FixtureRequest) -> None:
     if connection.in_atomic_block:
         with connection.cursor() as cursor:
             cursor.execute("SET CONSTRAINTS event_is_chained IMMEDIATE")
+
+
+@pytest.fixture(autouse=True)
+def periodic_vacuum(request: pytest.FixtureRequest, immediate_event_sequencing: None) -> None:
+    """Vacuum between database tests, except inside a fixture's longer transaction, whose locks would block it."""
+    if "_django_db_helper" in request.fixturenames and not connection.savepoint_ids:
+        db_cleanup.vacuum_periodically()
 
 
 @pytest.fixture
