@@ -14,6 +14,7 @@ from typing import Any
 
 import hypothesis
 import pytest
+from _pytest.main import _main as run_session
 from django.conf import settings
 from django.db import connection, connections
 from django.test import TransactionTestCase, client
@@ -63,6 +64,15 @@ def store_top_level_context(store: dict[str, Any], *args: Any, template: Any, co
         store_rendered_templates(store, *args, template=template, context=context, **kwargs)
 
 
+def reserve_frame_stack() -> None:
+    """Make CPython allocate one large block for the call frames of the whole session.
+
+    It maps frames in blocks of 16 KB and unmaps a block as soon as it is empty, so a loop that calls across a boundary
+    pays for two system calls and a page fault each time. A 512 KB frame gets a 1 MB block, with room for its callees.
+    """
+    run_session.__code__ = run_session.__code__.replace(co_stacksize=65_536)
+
+
 def pytest_configure() -> None:
     """Speed up password hashing and database cleanup, and relax timeouts for busy machines.
 
@@ -84,6 +94,7 @@ def pytest_configure() -> None:
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = store_top_level_context
     db_connections.configure()
+    reserve_frame_stack()
 
 
 def pytest_collection() -> None:
