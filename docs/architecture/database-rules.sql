@@ -1400,7 +1400,8 @@ CREATE OR REPLACE FUNCTION public.possible_duplicate_accounts(organisation uuid)
  STABLE
 AS $function$
   WITH RECURSIVE known AS (
-    SELECT p.id, p.email::text, p.name::text FROM accounts_person p WHERE p.organisation_id = organisation
+    SELECT p.id, coalesce(nullif(p.former_email, ''), p.email)::text AS email, p.name::text
+      FROM accounts_person p WHERE p.organisation_id = organisation
     UNION ALL
     SELECT p.id, s.extra_data #>> '{id_token,email}', s.extra_data #>> '{id_token,name}'
       FROM accounts_person p JOIN socialaccount_socialaccount s ON s.user_id = p.user_id
@@ -1412,7 +1413,8 @@ AS $function$
      WHERE p.organisation_id = organisation AND p.invite_link_copied_by IS NOT NULL
        AND p.invite_link_copied_by <> ALL (p.apart_from)
   ), controllers AS (
-    SELECT c.id, c.copier FROM copies c JOIN accounts_user u ON u.id = c.user_id WHERE u.is_email_unverified
+    SELECT c.id, c.copier FROM copies c LEFT JOIN accounts_user u ON u.id = c.user_id
+     WHERE u.is_email_unverified IS NOT FALSE
     UNION
     SELECT k.id, c.copier FROM controllers k JOIN copies c ON c.id = k.copier
   ), matches (one, other, same, priority) AS (
@@ -1508,6 +1510,9 @@ BEGIN
       FROM (SELECT p.email UNION SELECT email FROM accounts_user WHERE id = p.user_id
         UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = p.id
                EXCEPT SELECT email FROM accounts_person WHERE organisation_id = p.organisation_id)) known(email)
+    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'theirs'
+      FROM timeline_event WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
+        AND kind = 'person.email_released'
     UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place', 'theirs'
       FROM timeline_event WHERE organisation_id = p.organisation_id AND actor_id = p.id AND kind = 'person.signed_in'
         AND details ->> 'place' <> 'this machine'

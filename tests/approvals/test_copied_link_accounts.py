@@ -6,6 +6,7 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, Role, User
+from apps.accounts.people import erasure
 from apps.accounts.people.duplicate_accounts import find_duplicates, mark_distinct
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest
@@ -16,6 +17,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.accounts.support.invite_links import copy_path, get_emailed_path, join
+from tests.accounts.support.scim import IdentityProvider
 from tests.approvals.support.counting import insert_vote
 from tests.approvals.support.second_accounts import approve
 
@@ -70,6 +72,27 @@ def test_account_and_its_copier_cannot_approve_for_each_other(ada, kind):
     ben = add_by_link("ben", by=ada)
     assert_cannot_approve(request_from(ada, kind), ben)
     assert_cannot_approve(request_from(ben, kind), ada)
+
+
+def reassign_address(person, *, by):
+    idp = IdentityProvider(by)
+    idp.send("delete", f"Users/{person.pk}", status=204)
+    idp.create_user(person.email, externalId="newcomer")
+
+
+@pytest.mark.parametrize("remove_account", [reassign_address, erasure.erase])
+def test_copier_cannot_approve_after_removing_the_requesters_account(ada, remove_account):
+    ben = add_by_link("ben", by=ada)
+    approval_request = request_from(ben)
+    remove_account(ben, by=ada)
+    assert_cannot_approve(approval_request, reload(ada))
+
+
+def test_same_mailbox_cannot_approve_after_the_requesters_address_is_reassigned(ada):
+    alias = PersonFactory(organisation=ada.organisation, email=ada.email.replace("@", "+2@"), roles=["founder"])
+    approval_request = request_from(alias)
+    reassign_address(alias, by=ada)
+    assert_cannot_approve(approval_request, reload(ada))
 
 
 def test_accounts_that_trace_back_to_one_copier_are_paired(ada):
