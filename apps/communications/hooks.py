@@ -14,7 +14,7 @@ from apps.communications.notifications import (
     phone_reports,
 )
 from apps.communications.paging import chat_acknowledgement, lifecycle
-from apps.communications.subscribers import mailing
+from apps.communications.subscribers import mailing, subscriptions
 from apps.communications.updates import approval, playbook_messages, posting
 from apps.detection.failed_verifications import register_failure_notifier
 from apps.incidents.commitments import register_follow_up_source
@@ -51,6 +51,7 @@ register_follow_up_source(playbook_messages.iter_commitments)
 
 
 event_recorded.connect(removed_references.on_event_recorded, dispatch_uid="communications.removed_references")
+event_recorded.connect(subscriptions.on_event_recorded, dispatch_uid="communications.subscriptions")
 
 
 register_erasure_cleanup(erasure.erase_contact_data)

@@ -9,9 +9,11 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.utils import timezone
 
+from apps.accounts.actors import SCIM
+from apps.accounts.events import EMAIL_CHANGED
 from apps.approvals.models import Rule
 from apps.communications.chat import incident_channels, live_messages
 from apps.communications.maintenance import lifecycle as maintenance_lifecycle
@@ -36,6 +38,7 @@ from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Client
 from apps.incidents.scope_changes import ImpactChange
+from apps.timeline.audit_log import record_event
 from tests.communications.support.paging_routes import pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -392,6 +395,18 @@ def test_follower_who_loses_access_is_told_only_if_unaffected(incident, billing,
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     assert inbox(follower.email)[1:] == ([] if stays_affected else [WITHDRAWN])
+
+
+def test_updates_follow_a_changed_address(organisation, incident, ian, inbox):
+    follower = create_member(incident.service)
+    old_email = follower.email
+    subscriptions.follow_incident(incident, by=follower)
+    follower.email = "renamed@example.com"
+    follower.save()
+    with transaction.atomic():
+        record_event(EMAIL_CHANGED, follower, by=SCIM, name=follower.name, before=old_email, email=follower.email)
+    publish(incident, ian)
+    assert (len(inbox(old_email)), len(inbox(follower.email))) == (0, 1)
 
 
 def test_recovered_environment_is_not_affected_again(ada, rule, incident, environment, billing, ian, inbox):

@@ -15,6 +15,7 @@ from django.utils import timezone
 
 from apps.accounts import attempt_counter
 from apps.accounts.actors import Principal
+from apps.accounts.events import EMAIL_CHANGED
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -30,6 +31,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
+from apps.timeline.models import Event
 
 CONFIRMATION_TTL = timedelta(days=1)
 RESEND_COOLDOWN = timedelta(minutes=10)  # a repeated request sends no second email
@@ -114,6 +116,17 @@ def follow_incident(incident: Incident, *, by: Person) -> Subscription:
     if subscription.confirmed_at:
         return subscription
     return confirm(subscription)
+
+
+def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
+    """Move a person's subscriptions to their new address, because the old one may be given to someone else."""
+    if kind != EMAIL_CHANGED.name:
+        return
+    person = Person.objects.get(pk=Event.objects.get(pk=event_id).subject_id)
+    outdated = Subscription.objects.filter(person=person).exclude(email=person.email)
+    with transaction.atomic():
+        delete_subscriptions(Subscription.objects.filter(email=person.email, incident__in=outdated.values("incident")))
+        outdated.update(email=person.email)
 
 
 @transaction.atomic
