@@ -55,7 +55,7 @@ class User(AbstractBaseUser, PermissionsMixin):
         constraints = [models.UniqueConstraint(Lower("email"), name="one_account_per_address")]
 
     def __str__(self) -> str:
-        return self.name or self.email
+        return self.name or self.sign_in_email
 
     @property
     def sign_in_email(self) -> str:

@@ -132,7 +132,7 @@ def mark_person_distinct(request: Request, id: str, body: MarkDistinctRequest) -
 @router.post("/people/{id}/invitation", response={201: PersonResponse}, summary="Resend an invitation")
 @rest_api.idempotent
 def create_invitation(request: Request, id: str) -> Status[PersonResponse]:
-    """No email is sent to a user who has accepted and has a password, unless their address is unverified."""
+    """No email is sent to a user who has accepted and has a password, unless their address is unverified or shared."""
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person.objects.select_related("user", "organisation"), request, pk=id)
     may(rest_api.require_person(request), ADMINISTER, person).raise_if_denied()

@@ -47,12 +47,18 @@ def needs_verification(person: Person) -> bool:
     return person.active and person.user is not None and person.user.is_email_unverified
 
 
+def needs_reset_link(person: Person) -> bool:
+    """Return whether only an administrator can start a password reset, because another account owns the address."""
+    shares_email = person.user is not None and bool(person.user.shared_email)
+    return person.active and shares_email and not needs_verification(person)
+
+
 def _needs_link(person: Person) -> bool:
-    return person.is_invited or not person.has_password or needs_verification(person)
+    return person.is_invited or not person.has_password or needs_verification(person) or needs_reset_link(person)
 
 
 def send_invitation(person: Person) -> bool:
-    """Email an invite link if the person still has to set a password, accept the invitation or verify their address.
+    """Email a link if the person needs one to set a password, accept the invitation or verify their address.
 
     Return False if sending failed, and True otherwise, including when no email was needed.
     """
@@ -61,12 +67,15 @@ def send_invitation(person: Person) -> bool:
     context = {
         **invite_links.describe_invitation(person),
         "person": person,
-        "link": invite_links.build_url(person),
+        "link": build_password_link(person) if needs_reset_link(person) else invite_links.build_url(person),
+        "needs_reset_link": needs_reset_link(person),
         "needs_verification": needs_verification(person),
         "has_account": invite_links.has_account(person.user),
     }
     if needs_verification(person):
         subject = "Verify your email address for Rollback Portal"
+    elif needs_reset_link(person):
+        subject = "Reset your password for Rollback Portal"
     else:
         opening = f"{context['inviter']} invited you" if context["inviter"] else "You have been invited"
         subject = f"{opening} to join {person.organisation.name} on Rollback Portal"

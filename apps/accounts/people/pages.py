@@ -15,7 +15,7 @@ from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Organisation, Person, Role, Token
 from apps.accounts.people import duplicate_accounts, erasure
 from apps.accounts.people.forms import AdditionalRoleForm
-from apps.accounts.people.invitations import needs_verification
+from apps.accounts.people.invitations import needs_reset_link, needs_verification
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
@@ -121,6 +121,7 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, object]:
         # Someone who joined through a link that an administrator copied has yet to prove that the email is theirs.
         "copied_link_warning": membership.describe_copied_link(person) if needs_verification(person) else "",
         "needs_verification": needs_verification(person),
+        "needs_reset_link": bool(may_administer) and needs_reset_link(person),
         "has_password": person.has_password,
         "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
         "may_see_phone": may(viewer, SEE_INTERNAL),

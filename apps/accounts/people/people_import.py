@@ -131,7 +131,8 @@ def add_people(context: ImportContext, entries: Sequence[ImportedPerson]) -> str
 
 def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
     """Yield the organisation's people in the import format."""
-    people = Person.objects.filter(organisation=context.organisation).exclude(membership=Membership.CLOSED)
+    people = Person.objects.filter(organisation=context.organisation, former_email="")
+    people = people.exclude(membership=Membership.CLOSED)
     for person in people.order_by("name", "pk").prefetch_related("roles"):
         role_names = "; ".join(sorted(role.name for role in person.roles.all()))
         yield {"email": person.email, "name": person.name, "roles": role_names, "phone": person.phone}

@@ -32,4 +32,4 @@ def search_people(viewer: Principal, query: SearchQuery, limit: int) -> list[Sea
 def _describe_person(person: Person) -> str:
     if person.active:
         return person.email
-    return f"{person.email} · {'Invited' if person.is_invited else 'Deactivated'}"
+    return f"{person.former_email or person.email} · {'Invited' if person.is_invited else 'Deactivated'}"

@@ -129,10 +129,9 @@ def erase_person(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person, request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
     typed_email = clean_or_raise(ErasureForm(request.POST))["confirm"]
-    if typed_email.lower() != person.email.lower():
-        raise InvalidInputError(
-            f"Type {person.email} to confirm erasing this user. Nothing was changed.", field="confirm"
-        )
+    email = person.former_email or person.email
+    if typed_email.lower() != email.lower():
+        raise InvalidInputError(f"Type {email} to confirm erasing this user. Nothing was changed.", field="confirm")
     erased_person = erasure.erase(person, by=request.person)
     messages.info(request, f"User erased. They now appear as {erased_person.name}.")
     return redirect("accounts:person", person.pk)

@@ -13,6 +13,7 @@ from typing import Any
 from allauth.account.authentication import get_authentication_records
 from django.conf import settings
 from django.db import connection, transaction
+from django.db.models import Q
 from django.http import HttpRequest
 from django.utils import timezone
 
@@ -71,28 +72,37 @@ def _record_failures_for(email: str) -> int:
     has_lock = _try_lock_email(email)
     if not has_lock:  # another worker is processing this email
         return 0
-    people = list(Person.objects.filter(user__email=email).order_by("organisation_id"))
+    signs_in_with_email = Q(user__email=email) | (Q(user__shared_email=email) & ~Q(user__shared_email=""))
+    people = list(Person.objects.filter(signs_in_with_email).select_related("user").order_by("organisation_id"))
     if people and _has_recent_failure_event(people):  # throttled: the attempts stay queued for the next event
         return 0
     attempts = list(FailedSignIn.objects.filter(email=email).order_by("at"))
     FailedSignIn.objects.filter(pk__in=[attempt.pk for attempt in attempts]).delete()
-    if not attempts:
-        return 0
-    is_plural = len(attempts) > 1
+    # A password is checked against every account that shares the address. Other failures concern only its owner.
+    password_attempts = [attempt for attempt in attempts if attempt.reason == WRONG_PASSWORD]
+    event_count = 0
     for person in people:  # empty for an unknown email, whose attempts are simply discarded
-        record_event(
-            SIGN_IN_FAILED,
-            person,
-            by=SYSTEM,
-            name=person.name,
-            tries=f"{len(attempts)} attempts" if is_plural else "An attempt",
-            reasons=_join_unique(attempt.reason for attempt in attempts),
-            places=_join_unique(attempt.ip_address or "localhost" for attempt in attempts),
-            count=len(attempts),
-            since=attempts[0].at,
-            until=attempts[-1].at,
-        )
-    return len(people)
+        owns_email = person.user is not None and person.user.email == email
+        own_attempts = attempts if owns_email else password_attempts
+        if own_attempts:
+            _record_failure_event(person, own_attempts)
+            event_count += 1
+    return event_count
+
+
+def _record_failure_event(person: Person, attempts: list[FailedSignIn]) -> None:
+    record_event(
+        SIGN_IN_FAILED,
+        person,
+        by=SYSTEM,
+        name=person.name,
+        tries=f"{len(attempts)} attempts" if len(attempts) > 1 else "An attempt",
+        reasons=_join_unique(attempt.reason for attempt in attempts),
+        places=_join_unique(attempt.ip_address or "localhost" for attempt in attempts),
+        count=len(attempts),
+        since=attempts[0].at,
+        until=attempts[-1].at,
+    )
 
 
 def _has_recent_failure_event(people: list[Person]) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 from urllib.parse import urlencode
 
 from allauth.mfa.adapter import DefaultMFAAdapter
@@ -16,6 +16,7 @@ from allauth.mfa.models import Authenticator
 from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 from django.contrib.auth.base_user import AbstractBaseUser
 
+from apps.accounts.models import User
 from apps.accounts.sign_in import single_sign_on
 from apps.providers.connections import credentials
 from rollback_portal.sdk import http_client
@@ -120,6 +121,12 @@ class SecondFactorAdapter(DefaultMFAAdapter):
         """Return the default name of a new passkey."""
         number = Authenticator.objects.filter(user=user, type=type).count() + 1
         return "Passkey" if number == 1 else f"Passkey {number}"
+
+    def get_totp_label(self, user: AbstractBaseUser) -> str:
+        return cast(User, user).sign_in_email
+
+    def get_public_key_credential_user_entity(self, user: AbstractBaseUser) -> dict[str, Any]:
+        return {**super().get_public_key_credential_user_entity(user), "name": cast(User, user).sign_in_email}
 
     def get_public_key_credential_rp_entity(self) -> dict[str, str]:
         """Bind passkeys to the host of BASE_URL, because the request's Host header is not trusted."""

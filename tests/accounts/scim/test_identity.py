@@ -1,17 +1,22 @@
 """The identity provider's identifier is the identity. An email address is not."""
 
 import importlib
+import re
 
 import pytest
 from allauth.account.forms import ResetPasswordForm, default_token_generator
+from allauth.mfa.adapter import get_adapter as get_mfa_adapter
 from allauth.mfa.models import Authenticator
+from django.core import mail
+from django.core.management import CommandError, call_command
 from django.db import IntegrityError, connection, transaction
 from django.test import Client
 from django.urls import reverse
 
 from apps.accounts import lifecycle
-from apps.accounts.models import Person, ScimUser, User
+from apps.accounts.models import FailedSignIn, Person, ScimUser, User
 from apps.accounts.people import erasure, invite_links
+from apps.accounts.sign_in import audit
 from apps.core.exceptions import NotFoundError
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -46,6 +51,15 @@ def leaver(idp, sam):
     """Sam, whom the identity provider manages as "id-1" and has not removed yet."""
     idp.patch_user(sam, replace("externalId", "id-1"))
     return sam
+
+
+@pytest.fixture
+def elsewhere(idp, leaver, mallory):
+    """Sam in Mallory's organisation, after the identity provider has given his address to a new employee."""
+    person = lifecycle.add_person(mallory.organisation, email=ADDRESS, roles=["stakeholder"], by=SYSTEM)
+    delete(idp, leaver)
+    join(idp.create_user(ADDRESS, externalId="id-2"))
+    return Person.objects.get(pk=person.pk)
 
 
 def delete(idp, person):
@@ -298,6 +312,69 @@ def test_pages_show_both_people_and_erasing_the_leaver_spares_the_newcomer(idp, 
     assert idp.send("get", f"Users/{newcomer.pk}")["userName"] == ADDRESS
     join(newcomer)
     assert list_memberships(ADDRESS, NEW_PASSWORD) == {newcomer}
+
+
+def test_leaver_gets_their_address_back_after_two_others_held_it(idp, rae, leaver):
+    delete(idp, leaver)
+    for external_id in ("id-2", "id-3"):
+        newcomer = idp.create_user(ADDRESS, externalId=external_id)
+        join(newcomer)
+        delete(idp, newcomer)
+    assert idp.create_user(ADDRESS, externalId="id-1") == leaver
+    vote(rae)
+    assert list_memberships(ADDRESS, NEW_PASSWORD) == set()
+    join(leaver, PASSWORD)
+    assert list_memberships(ADDRESS, PASSWORD) == {leaver}
+    assert get_role_slugs(leaver) == {"stakeholder"}
+
+
+def test_wrong_password_is_audited_for_both_accounts_but_wrong_code_only_for_one(elsewhere):
+    list_memberships(ADDRESS, "wrong-password")
+    FailedSignIn.objects.create(email=ADDRESS, reason=audit.WRONG_FACTOR)
+    audit.record_queued_failures()
+    failures = Event.objects.filter(kind="person.sign_in_failed")
+    newcomer = Person.objects.get(user__email=ADDRESS)
+    counts = {event.subject_id: event.details["count"] for event in failures}
+    assert counts == {str(elsewhere.pk): 1, str(newcomer.pk): 2}
+
+
+def test_other_organisation_can_send_a_reset_link_to_the_account_that_lost_the_address(elsewhere, mallory):
+    admin_browser = sign_in(mallory)
+    assert "Send password reset link" in admin_browser.get(f"/people/{elsewhere.pk}/").text
+    admin_browser.post(reverse("accounts:resend_invitation", args=[elsewhere.pk]))
+    assert mail.outbox[-1].to == [ADDRESS]
+    browser = Client()
+    form_url = browser.get(re.findall(r"/accounts/password/reset/key/\S+", mail.outbox[-1].body)[0]).url
+    password = "four-lanterns-on-a-barge"
+    browser.post(form_url, {"password1": password, "password2": password})
+    assert list_memberships(ADDRESS, password) == {elsewhere}
+    assert list_memberships(ADDRESS, NEW_PASSWORD) == {Person.objects.get(user__email=ADDRESS)}
+
+
+def test_placeholder_is_not_displayed_or_exported(ada, leaver, elsewhere):
+    browser = sign_in(ada)
+    for path in (f"/people/{leaver.pk}/", "/search/?q=Stakeholder", "/people/import/?format=csv"):
+        response = browser.get(path)
+        assert response.status_code == 200
+        assert b"released.invalid" not in response.getvalue(), path
+    assert get_mfa_adapter().get_totp_label(elsewhere.user) == ADDRESS
+    assert "released.invalid" not in str(get_mfa_adapter().get_public_key_credential_user_entity(elsewhere.user))
+
+
+def test_erasing_the_leaver_removes_the_address_from_their_events_only(idp, ada, leaver):
+    delete(idp, leaver)
+    newcomer = idp.create_user(ADDRESS, externalId="id-2")
+    sign_in(ada).post(reverse("accounts:erase_person", args=[leaver.pk]), {"confirm": ADDRESS})
+    events = Event.objects.filter(body__contains=ADDRESS)
+    assert set(events.values_list("subject_id", flat=True)) == {str(newcomer.pk)}
+
+
+def test_command_does_not_erase_by_a_reused_address_without_confirmation(idp, leaver):
+    delete(idp, leaver)
+    idp.create_user(ADDRESS, externalId="id-2")
+    with pytest.raises(CommandError, match="Sam Stakeholder"):
+        call_command("person", "erase", ADDRESS, "--organisation=harbour", "--yes")
+    assert not Person.objects.exclude(erased_at=None).exists()
 
 
 def test_postgres_enforces_identity_rules(idp, ada, leaver):

@@ -65,6 +65,12 @@ class Command(BaseCommand):
 
     def _erase(self, person: Person, skip_confirmation: bool) -> None:
         """Erase the person after confirmation, since erasure is irreversible."""
+        leaver = Person.objects.filter(organisation_id=person.organisation_id, former_email=person.email).first()
+        if leaver and skip_confirmation:
+            raise CommandError(
+                f"{person.email} belongs to {person.name} and used to belong to {leaver.name}. Nothing was changed. "
+                f"Omit --yes to erase {person.name}, or erase either user on the Users page."
+            )
         prompt = (
             f"This will permanently erase {person.name} ({person.email}) from {person.organisation.name}. "
             "Type yes to continue: "
