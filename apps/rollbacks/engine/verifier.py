@@ -164,9 +164,11 @@ def _keep_polling_or_time_out(
 def _record_hold_change(
     run: Rollback, step: Step, previous: hold_time.HoldProgress | None, progress: hold_time.HoldProgress, message: str
 ) -> None:
-    """Record an event if a check that must pass continuously has just started or stopped passing."""
+    """Record an event if a check that must pass continuously has just started or stopped passing, or fails at once."""
     was_passing = previous is not None and previous.passing_since is not None
     is_passing = progress.passing_since is not None
+    if previous is None and not is_passing:  # open pages would otherwise show no result until the timeout
+        _record_step_event(events.STEP_OBSERVED, run, step, message=message)
     if is_passing and not was_passing:
         _record_step_event(events.HOLD_STARTED, run, step, needed=format_duration(progress.required), message=message)
     if previous and was_passing and not is_passing:

@@ -5,7 +5,8 @@ from datetime import timedelta
 import pytest
 
 from apps.providers.simulation.hosts import GOOD_VERSION
-from apps.rollbacks import proposals
+from apps.rollbacks import events, proposals
+from apps.timeline.audit_log import get_events_about
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.support.hosts import HostedIncident, get_shipped_revision
 from tests.runners.support.private_site import serve_site
@@ -32,4 +33,8 @@ def test_instant_rollback_judges_the_sign_in_page(provider_simulators, tmp_path,
         run = hosted.finish(proposals.propose(*prepared), timedelta(seconds=5 if status == 200 else 60))
 
     assert run.state == state, run.reason
-    assert f"/ redirected to /accounts/login/, which returned {status}" in run.steps.get(kind="check").message
+    step, result = run.steps.get(kind="check"), f"/ redirected to /accounts/login/, which returned {status}"
+    assert result in step.message
+    # An event updates open pages with the first failure, long before the step times out.
+    observations = get_events_about(run).filter(kind=events.STEP_OBSERVED.name, details__position=step.position)
+    assert [result in event.text for event in observations] == ([] if status == 200 else [True])
