@@ -20,7 +20,7 @@ def warm_up(*module_names: ModuleName) -> None:
 
     `module_names` are the apps' modules that only this kind of process needs.
     """
-    for module_name in ("events", "hooks", *module_names):
+    for module_name in ("events", "registrations", *module_names):
         discover(module_name)
     get_resolver().reverse_dict  # noqa: B018  (the property imports every view and compiles the patterns)
     engines.all()

@@ -103,7 +103,7 @@ def pytest_collection() -> None:
     On first use, a test that has patched one of them would register its replacement for the rest of the run.
     """
     gc.disable()
-    for module_name in ("events", "hooks", "pages"):
+    for module_name in ("events", "registrations", "pages"):
         discover(module_name)
 
 

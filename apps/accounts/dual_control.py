@@ -91,7 +91,7 @@ FindPendingCallback = Callable[[Sequence[Model]], list[PendingChange]]
 WithdrawCallback = Callable[[Model, str, Actor, str, Mapping[str, object]], None]
 ReviewerRolesCallback = Callable[[UUID], set[str]]
 ChangeHandler = Callable[[Person, Mapping[str, Any]], object]
-CHANGE_HANDLERS: Registry[str, ChangeHandler] = Registry("hooks")  # called with the requester
+CHANGE_HANDLERS: Registry[str, ChangeHandler] = Registry("registrations")  # called with the requester
 
 
 @dataclass(frozen=True)
@@ -108,12 +108,12 @@ _approval_backend: RequiredHook[ApprovalBackend] = RequiredHook("approval backen
 
 
 def register_approval_backend(backend: ApprovalBackend) -> None:
-    """Register the approvals app's callbacks. Call once, from `hooks.py`."""
+    """Register the approvals app's callbacks. Call once, from `registrations.py`."""
     _approval_backend.set(backend)
 
 
 def register_change_handler(action: str, handler: ChangeHandler) -> None:
-    """Register the handler that applies `action` after approval. Call from an app's `hooks.py`."""
+    """Register the handler that applies `action` after approval. Call from an app's `registrations.py`."""
     CHANGE_HANDLERS.register(action, handler)
 
 

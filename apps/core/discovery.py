@@ -10,7 +10,7 @@ from django.utils.module_loading import autodiscover_modules
 
 K = TypeVar("K")
 V = TypeVar("V")
-ModuleName = Literal["events", "hooks", "pages", "tasks"]
+ModuleName = Literal["events", "registrations", "pages", "tasks"]
 
 
 @cache

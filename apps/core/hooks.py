@@ -1,4 +1,4 @@
-"""Holds the callbacks that higher apps register in their `hooks.py` for a lower app to call.
+"""Holds the callbacks that higher apps register in their `registrations.py` for a lower app to call.
 
 Using a hook imports those modules first. No hook has a default, so a missing registration cannot skip a check.
 """
@@ -27,9 +27,9 @@ class HookList(Generic[T]):
 
     def __iter__(self) -> Iterator[T]:
         """Iterate in the order of INSTALLED_APPS. Raises ImproperlyConfigured if nothing is registered."""
-        discover("hooks")
+        discover("registrations")
         if not self.implementations:
-            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's hooks.py.")
+            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's registrations.py.")
         return iter(self.implementations)
 
 
@@ -48,7 +48,7 @@ class RequiredHook(Generic[T]):
 
     def get(self) -> T:
         """Return the implementation. Raises ImproperlyConfigured if none is registered."""
-        discover("hooks")
+        discover("registrations")
         if self.implementation is None:
-            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's hooks.py.")
+            raise ImproperlyConfigured(f"No {self.name} is registered. Register one in an app's registrations.py.")
         return self.implementation

@@ -39,7 +39,7 @@ _blocker_sources: HookList[BlockerSource] = HookList("archive blocker")
 
 
 def register_archive_blocker(source: BlockerSource) -> None:
-    """Register a callback that lists the unfinished work in some environments. Call it from `hooks.py`."""
+    """Register a callback that lists the unfinished work in some environments. Call it from `registrations.py`."""
     _blocker_sources.append(source)
 
 

@@ -50,7 +50,7 @@ _follow_up_sources: HookList[Callable[[Incident], Iterable[FollowUp]]] = HookLis
 
 
 def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) -> None:
-    """Register a function that lists an incident's follow-ups. Call it once, from `hooks.py`."""
+    """Register a function that lists an incident's follow-ups. Call it once, from `registrations.py`."""
     _follow_up_sources.append(source)
 
 

@@ -109,7 +109,7 @@ _sources: HookList[MeasurementSource] = HookList("measurement source")
 
 
 def register_measurement_source(source: MeasurementSource) -> None:
-    """Register a source from `hooks.py`. A source must only read stored data and call no provider."""
+    """Register a source from `registrations.py`. A source must only read stored data and call no provider."""
     _sources.append(source)
 
 

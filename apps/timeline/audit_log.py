@@ -132,7 +132,7 @@ def _get_organisation_id(subject: models.Model) -> UUID:
 
 def _send_signal_on_commit(event: Event) -> None:
     def send() -> None:
-        discover("hooks")  # connects the receivers
+        discover("registrations")  # connects the receivers
         event_recorded.send_robust(Event, event_id=event.pk, kind=event.kind, organisation_id=event.organisation_id)
 
     batch.after_commit(send)

@@ -1,4 +1,4 @@
-"""Registration hooks are named `register_*`, called only from `hooks.py`, and listed in docs/architecture/index.md."""
+"""Registration hooks are named `register_*`, called only from `registrations.py`, and listed in the manual."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.conventions.sources import (
     read_document,
 )
 
-HOOKS_MODULE_RE = re.compile(r"apps/(?!core/)\w+/hooks\.py")
+REGISTRATIONS_RE = re.compile(r"apps/\w+/registrations\.py")
 HOOK_PREFIX = "register_"
 MAX_HOOKS = 20
 # Functions with the prefix that do not register a callback for another app.
@@ -53,7 +53,7 @@ def test_exempt_functions_exist() -> None:
     assert set(NOT_HOOKS) <= {name for name, _ in find_prefixed_functions()}
 
 
-def test_hooks_are_called_only_from_hooks_modules() -> None:
+def test_hooks_are_called_only_from_registration_modules() -> None:
     expected_calls = {name for name, _ in find_hooks()} | SIGNAL_CONNECT_CALLS
     calls = [
         (path, node.lineno, name)
@@ -64,17 +64,17 @@ def test_hooks_are_called_only_from_hooks_modules() -> None:
         for name in {get_callee(node), get_callee(node).rpartition(".")[2]} & expected_calls
     ]
     assert {name for _, _, name in calls} == expected_calls, "Remove the hook that no app calls."
-    misplaced = [f"{path}:{line} {name}" for path, line, name in calls if not HOOKS_MODULE_RE.fullmatch(path)]
-    assert misplaced == [], "Move the call to the app's hooks.py."
+    misplaced = [f"{path}:{line} {name}" for path, line, name in calls if not REGISTRATIONS_RE.fullmatch(path)]
+    assert misplaced == [], "Move the call to the app's registrations.py."
 
 
-def test_hooks_modules_register_only_through_hooks() -> None:
+def test_registration_modules_register_only_through_hooks() -> None:
     """Catches a hook without the prefix, and a direct write to another app's registry."""
-    hooks_modules = {path: tree for path, tree in parse_modules().items() if HOOKS_MODULE_RE.fullmatch(path)}
-    assert len(hooks_modules) > 10
+    registration_modules = {path: tree for path, tree in parse_modules().items() if REGISTRATIONS_RE.fullmatch(path)}
+    assert len(registration_modules) > 10
     violations = [
         f"{path}:{node.lineno} {ast.unparse(node)}"
-        for path, tree in hooks_modules.items()
+        for path, tree in registration_modules.items()
         for node in list_nodes(tree)
         if (isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and not _is_allowed_call(node.value))
         or (isinstance(node, ast.Subscript | ast.Attribute) and isinstance(node.ctx, ast.Store))

@@ -10,7 +10,7 @@ from apps.core import discovery
 from apps.core.discovery import Registry
 from rollback_portal.instance.data_dir import ROOT
 
-DISCOVERED_SUFFIXES = (".hooks", ".pages", ".tasks")
+DISCOVERED_SUFFIXES = (".registrations", ".pages", ".tasks")
 
 
 def run_in_new_process(script):
@@ -22,7 +22,7 @@ def run_in_new_process(script):
 def test_token_command_imports_only_what_it_uses():
     modules = run_in_new_process("import apps.accounts.management.commands.token\nprint(*sys.modules)")
 
-    own_modules = [name for name in modules if name.startswith("apps.") and not name.startswith("apps.core.")]
+    own_modules = [name for name in modules if name.startswith("apps.")]
     assert "apps.accounts.access.tokens" in own_modules
     assert [name for name in own_modules if name.endswith(DISCOVERED_SUFFIXES)] == []
     assert {"celery", "httpx", "ninja", "pydantic", "rollback_portal.sdk", "rollback_portal.urls"} & set(
@@ -55,7 +55,7 @@ def test_every_read_raises_while_a_module_fails_to_import(monkeypatch):
 
 
 def test_name_cannot_be_registered_twice():
-    registry = Registry("hooks")
+    registry = Registry("registrations")
     registry.register("name", 1)
 
     with pytest.raises(ValueError):

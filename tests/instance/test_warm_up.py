@@ -80,6 +80,6 @@ def test_commands_import_nothing_inside_a_transaction(
 def test_servers_load_lazy_modules_before_they_take_work(start: str, needed: str, unneeded: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
     lazy_modules = {"rollback_portal.urls", "apps.providers.adapters.twilio.provider"}
-    assert {*lazy_modules, "apps.rollbacks.hooks", f"apps.rollbacks.{needed}"} - set(modules) == set()
+    assert {*lazy_modules, "apps.rollbacks.registrations", f"apps.rollbacks.{needed}"} - set(modules) == set()
     assert f"apps.rollbacks.{unneeded}" not in modules
     assert ("rollback_portal.api" in modules) is (start == START_WEB)

@@ -26,12 +26,12 @@ _cleanup_hooks: HookList[Callable[[Person], None]] = HookList("erasure cleanup")
 
 
 def register_erasure_blocker(blocker: ErasureBlocker) -> None:
-    """Register a callback that returns why a person cannot be erased yet, or "". Call from an app's `hooks.py`."""
+    """Register a callback that returns why a person cannot be erased yet, or "". Call from `registrations.py`."""
     _blockers.append(blocker)
 
 
 def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
-    """Register a callback that deletes an app's data about an erased person. Call from the app's `hooks.py`.
+    """Register a callback that deletes an app's data about an erased person. Call from `registrations.py`.
 
     When it runs, the person's email has already been replaced with the placeholder everywhere.
     """

@@ -1,6 +1,6 @@
 """Finds required roles that have no holder, a single holder, or an unreachable holder.
 
-Higher-level apps register the roles they require in their `hooks.py`.
+Higher-level apps register the roles they require in their `registrations.py`.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ _requirement_callbacks: HookList[RequirementProvider] = HookList("role requireme
 
 
 def register_role_requirements(provider: RequirementProvider) -> None:
-    """Register a callback that returns the role requirements for an organisation ID. Call from an app's `hooks.py`."""
+    """Register a callback that returns the role requirements for an organisation ID. Call from `registrations.py`."""
     _requirement_callbacks.append(provider)
 
 

@@ -1,4 +1,4 @@
-"""Registry of callbacks for decided approval requests. Each app registers its request kinds in its `hooks.py`."""
+"""Registry of callbacks for decided approval requests. Apps register their kinds in `registrations.py`."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class DecisionHandlers:
     section: SectionBuilder | None = None
 
 
-DECISION_HANDLERS: Registry[str, DecisionHandlers] = Registry("hooks")
+DECISION_HANDLERS: Registry[str, DecisionHandlers] = Registry("registrations")
 
 
 def register_decision_handlers(
@@ -55,7 +55,7 @@ def register_decision_handlers(
     allows_break_glass: bool = False,
     section: SectionBuilder | None = None,
 ) -> None:
-    """Register the callbacks for granted, rejected and expired requests of `kind`. Call it from an app's `hooks.py`.
+    """Register the callbacks for granted, rejected and expired requests of `kind`. Call from `registrations.py`.
 
     `facts` and `section` supply content for approvers. Pass `consumes_votes=False` if the approved action itself has
     Postgres count the votes and mark them as used.

@@ -27,7 +27,7 @@ _provider: RequiredHook[ProcedureProvider] = RequiredHook("procedure provider")
 
 
 def register_procedure_provider(provider: ProcedureProvider) -> None:
-    """Register the callback that lists the procedures for an organisation ID. Call once, from `hooks.py`."""
+    """Register the callback that lists the procedures for an organisation ID. Call once, from `registrations.py`."""
     _provider.set(provider)
 
 

@@ -65,7 +65,7 @@ _cause_resolver: RequiredHook[Callable[[Environment, Deployment], ReleaseCause]]
 
 
 def register_cause_resolver(resolver: Callable[[Environment, Deployment], ReleaseCause]) -> None:
-    """Register a callback that explains why a release went live. Call it from `hooks.py`."""
+    """Register a callback that explains why a release went live. Call it from `registrations.py`."""
     _cause_resolver.set(resolver)
 
 

@@ -152,7 +152,7 @@ _incident_source: RequiredHook[IncidentSource] = RequiredHook("incident source")
 
 
 def register_incident_source(source: IncidentSource) -> None:
-    """Register the source of incidents, which belong to a higher app. Call it once, from `hooks.py`."""
+    """Register the source of incidents, which belong to a higher app. Call it once, from `registrations.py`."""
     _incident_source.set(source)
 
 

@@ -12,7 +12,7 @@ _listener: RequiredHook[TargetListener] = RequiredHook("target listener")
 
 
 def register_target_listener(listener: TargetListener) -> None:
-    """Register a callback that receives environment IDs. It may run in a transaction. Call it from `hooks.py`."""
+    """Register a callback that receives environment IDs. It may run in a transaction. Call from `registrations.py`."""
     _listener.set(listener)
 
 

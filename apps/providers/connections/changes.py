@@ -26,7 +26,7 @@ _tracker: RequiredHook[AccountTracker] = RequiredHook("account tracker")
 
 
 def register_account_tracker(tracker: AccountTracker) -> None:
-    """Register the deployments app's callbacks. Call once, from `hooks.py`."""
+    """Register the deployments app's callbacks. Call once, from `registrations.py`."""
     _tracker.set(tracker)
 
 

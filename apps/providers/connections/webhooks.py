@@ -282,7 +282,7 @@ def _apply_delivery(
         event=event,
         delivery=delivery_id,
     )
-    discover("hooks")  # connects the receivers
+    discover("registrations")  # connects the receivers
     receiver_results = hook_received.send(
         Connection, connection=connection, delivery=delivery_id, event=event, payload=payload
     )

@@ -33,7 +33,7 @@ _mention_resolver: RequiredHook[Callable[[Any, str], Sequence[str]]] = RequiredH
 
 
 def register_mention_resolver(resolver: Callable[[Any, str], Sequence[str]]) -> None:
-    """Register a function that resolves "@role" in a text to a connection's accounts. Call from `hooks.py`."""
+    """Register a function that resolves "@role" in a text to a connection's accounts. Call from `registrations.py`."""
     _mention_resolver.set(resolver)
 
 
