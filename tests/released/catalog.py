@@ -8,10 +8,12 @@ from typing import Any
 from apps.core.database_functions import NAME_PREFIX
 
 # Omits what tests/template.py changes in the test database: forced row-level security and disabled triggers.
-# Also omits the generated functions, because a database keeps those of earlier versions.
+# Also omits the generated functions, because a database keeps those of earlier versions, and the table option with
+# which the test database turns off autovacuum.
 CATALOG_SQL = f"""
 WITH tables AS (SELECT * FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r')
-SELECT concat_ws(' ', 'table', relname, relrowsecurity, reloptions) FROM tables
+SELECT concat_ws(' ', 'table', relname, relrowsecurity,
+                 nullif(array_remove(reloptions, 'autovacuum_enabled=off'), '{{}}')) FROM tables
 UNION ALL
 SELECT concat_ws(' ', 'column', relname, attname, format_type(atttypid, atttypmod), attnotnull, attidentity,
                  attgenerated, attcollation::regcollation, pg_get_expr(adbin, adrelid))
