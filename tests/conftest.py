@@ -140,10 +140,11 @@ def immediate_event_sequencing(request: pytest.FixtureRequest) -> None:
 
 
 @pytest.fixture(autouse=True)
-def periodic_vacuum(request: pytest.FixtureRequest, immediate_event_sequencing: None) -> None:
+def periodic_vacuum(request: pytest.FixtureRequest, django_db_blocker: Any, immediate_event_sequencing: None) -> None:
     """Vacuum between database tests, except inside a fixture's longer transaction, whose locks would block it."""
     if "_django_db_helper" in request.fixturenames and not connection.savepoint_ids:
-        db_cleanup.vacuum_periodically()
+        with django_db_blocker.unblock():  # `transactional_db` is set up after this fixture
+            db_cleanup.vacuum_periodically()
 
 
 @pytest.fixture
