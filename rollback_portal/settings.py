@@ -104,7 +104,7 @@ MIDDLEWARE = [
     "apps.accounts.middleware.ApplicationErrorMiddleware",
 ]
 ROOT_URLCONF = "rollback_portal.urls"
-# Workers and management commands turn this off. They need URLs only to link to pages, and the API is slow to import.
+# Workers and management commands turn this off. They only link to pages, and the REST and MCP APIs are slow to import.
 SERVES_API = True
 ASGI_APPLICATION = "rollback_portal.asgi.application"
 TEMPLATES = [

@@ -50,7 +50,6 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.postmortems.urls")),
     path("", include("apps.readiness.urls")),
     path("webhooks/", include("apps.webhooks.urls")),
-    path("", include("apps.assistants.urls")),
     path("start/", include("apps.getting_started.urls")),
     path("", include("apps.accounts.audit_log.urls")),
 ]
@@ -58,6 +57,7 @@ if settings.SERVES_API:
     from rollback_portal.api import get_api_urls
 
     urlpatterns.insert(0, path("api/v1/", get_api_urls()))
+    urlpatterns.append(path("", include("apps.assistants.urls")))
 if settings.MODE == "demo":
     urlpatterns.append(path("demo/", include("apps.demo.urls")))
 if settings.DEBUG or settings.MODE == "demo":
