@@ -1467,7 +1467,8 @@ CREATE FUNCTION public.possible_duplicate_accounts(organisation uuid) RETURNS TA
     LANGUAGE sql STABLE
     AS $$
   WITH RECURSIVE known AS (
-    SELECT p.id, p.email::text, p.name::text FROM accounts_person p WHERE p.organisation_id = organisation
+    SELECT p.id, coalesce(nullif(p.former_email, ''), p.email)::text AS email, p.name::text
+      FROM accounts_person p WHERE p.organisation_id = organisation
     UNION ALL
     SELECT p.id, s.extra_data #>> '{id_token,email}', s.extra_data #>> '{id_token,name}'
       FROM accounts_person p JOIN socialaccount_socialaccount s ON s.user_id = p.user_id
@@ -1479,7 +1480,8 @@ CREATE FUNCTION public.possible_duplicate_accounts(organisation uuid) RETURNS TA
      WHERE p.organisation_id = organisation AND p.invite_link_copied_by IS NOT NULL
        AND p.invite_link_copied_by <> ALL (p.apart_from)
   ), controllers AS (
-    SELECT c.id, c.copier FROM copies c JOIN accounts_user u ON u.id = c.user_id WHERE u.is_email_unverified
+    SELECT c.id, c.copier FROM copies c LEFT JOIN accounts_user u ON u.id = c.user_id
+     WHERE u.is_email_unverified IS NOT FALSE
     UNION
     SELECT k.id, c.copier FROM controllers k JOIN copies c ON c.id = k.copier
   ), matches (one, other, same, priority) AS (
@@ -1562,8 +1564,10 @@ CREATE TABLE public.accounts_person (
     invitation_due_at timestamp with time zone,
     erased_at timestamp with time zone,
     invite_link_copied_by uuid,
+    former_email character varying(254) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT active_person_accepted_invitation CHECK (((NOT active) OR ((membership)::text = 'accepted'::text))),
     CONSTRAINT erased_person_is_deactivated CHECK (((erased_at IS NULL) OR ((NOT active) AND ((membership)::text = 'closed'::text) AND ((phone)::text = ''::text) AND (user_id IS NULL)))),
+    CONSTRAINT person_without_address_has_no_access CHECK ((((former_email)::text = ''::text) OR ((NOT active) AND (user_id IS NULL) AND (NOT ((membership)::text = 'invited'::text))))),
     CONSTRAINT quiet_hours_have_start_and_end CHECK ((((quiet_from IS NULL) AND (quiet_until IS NULL)) OR ((quiet_from IS NOT NULL) AND (quiet_until IS NOT NULL))))
 );
 
@@ -1591,6 +1595,9 @@ BEGIN
       FROM (SELECT p.email UNION SELECT email FROM accounts_user WHERE id = p.user_id
         UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = p.id
                EXCEPT SELECT email FROM accounts_person WHERE organisation_id = p.organisation_id)) known(email)
+    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'theirs'
+      FROM timeline_event WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
+        AND kind = 'person.email_released'
     UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place', 'theirs'
       FROM timeline_event WHERE organisation_id = p.organisation_id AND actor_id = p.id AND kind = 'person.signed_in'
         AND details ->> 'place' <> 'this machine'
@@ -2120,7 +2127,8 @@ CREATE TABLE public.accounts_scimchange (
     blocked_reason text NOT NULL,
     organisation_id uuid NOT NULL,
     person_id uuid NOT NULL,
-    role_id uuid
+    role_id uuid,
+    external_id text DEFAULT ''::text NOT NULL
 );
 
 CREATE TABLE public.accounts_scimdirectory (
@@ -2157,7 +2165,8 @@ CREATE TABLE public.accounts_scimuser (
     is_deleted boolean NOT NULL,
     updated_at timestamp with time zone NOT NULL,
     organisation_id uuid NOT NULL,
-    person_id uuid NOT NULL
+    person_id uuid NOT NULL,
+    external_id text
 );
 
 CREATE TABLE public.accounts_setuplink (
@@ -2216,7 +2225,9 @@ CREATE TABLE public.accounts_user (
     is_active boolean NOT NULL,
     date_joined timestamp with time zone NOT NULL,
     last_organisation_id uuid,
-    is_email_unverified boolean DEFAULT false NOT NULL
+    is_email_unverified boolean DEFAULT false NOT NULL,
+    shared_email character varying(254) DEFAULT ''::character varying NOT NULL,
+    former_organisation_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL
 );
 
 CREATE TABLE public.accounts_user_groups (
@@ -4974,9 +4985,6 @@ ALTER TABLE ONLY public.providers_receipt
 ALTER TABLE ONLY public.providers_rejecteddelivery
     ADD CONSTRAINT one_rejection_per_reason_and_hour UNIQUE (organisation_id, connection_id, reason, hour);
 
-ALTER TABLE ONLY public.deployments_release
-    ADD CONSTRAINT one_release_per_identity UNIQUE (service_id, key);
-
 ALTER TABLE ONLY public.playbooks_revision
     ADD CONSTRAINT one_revision_per_number UNIQUE (playbook_id, number);
 
@@ -5394,6 +5402,10 @@ CREATE INDEX accounts_user_groups_group_id_bd11a704 ON public.accounts_user_grou
 CREATE INDEX accounts_user_groups_user_id_52b62117 ON public.accounts_user_groups USING btree (user_id);
 
 CREATE INDEX accounts_user_last_organisation_id_7897c0fe ON public.accounts_user USING btree (last_organisation_id);
+
+CREATE INDEX accounts_user_shared_email_1a00d20e ON public.accounts_user USING btree (shared_email);
+
+CREATE INDEX accounts_user_shared_email_1a00d20e_like ON public.accounts_user USING btree (shared_email varchar_pattern_ops);
 
 CREATE INDEX accounts_user_user_permissions_permission_id_113bb443 ON public.accounts_user_user_permissions USING btree (permission_id);
 
@@ -5875,9 +5887,13 @@ CREATE UNIQUE INDEX one_pin_per_environment ON public.deployments_pin USING btre
 
 CREATE UNIQUE INDEX one_proposal_per_watch_and_release ON public.detection_proposal USING btree (organisation_id, watch_id, release_id) WHERE (NOT is_repeat_proposal);
 
+CREATE UNIQUE INDEX one_release_per_identity ON public.deployments_release USING btree (service_id, key) WHERE (key IS NOT NULL);
+
 CREATE UNIQUE INDEX one_route_per_name ON public.communications_route USING btree (organisation_id, name) WHERE (retired_at IS NULL);
 
 CREATE UNIQUE INDEX one_scim_group_per_name ON public.accounts_scimgroup USING btree (organisation_id, lower((name)::text));
+
+CREATE UNIQUE INDEX one_scim_user_per_external_id ON public.accounts_scimuser USING btree (organisation_id, md5(external_id));
 
 CREATE UNIQUE INDEX one_scim_user_per_name ON public.accounts_scimuser USING btree (organisation_id, lower((user_name)::text));
 
@@ -8078,6 +8094,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('accounts', '0013_copied_link_accounts', now()),
     ('accounts', '0014_rename_constraints', now()),
     ('accounts', '0015_scim', now()),
+    ('accounts', '0016_scim_identity', now()),
+    ('accounts', '0017_released_addresses', now()),
     ('approvals', '0001_initial', now()),
     ('approvals', '0001_tables', now()),
     ('approvals', '0002_initial', now()),
@@ -8190,6 +8208,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0025_rename_constraints', now()),
     ('deployments', '0026_organisation_environments', now()),
     ('deployments', '0027_freeze_schedules', now()),
+    ('deployments', '0028_release_key_lock', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
