@@ -23,7 +23,7 @@ from apps.timeline.isolation.row_security import unrestricted
 def release_address(leaver: Person, *, by: Actor) -> None:
     """Free the address of a person who has no access. The caller holds the organisation lock."""
     address = leaver.email
-    user = User.objects.select_for_update().filter(pk=leaver.user_id).first()
+    user = User.objects.select_for_update().filter(pk=leaver.user_id).first() if leaver.user_id else None
     leaver.former_email = address
     leaver.email = _build_placeholder(leaver.pk)
     leaver.user = None

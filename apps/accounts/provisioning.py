@@ -121,8 +121,10 @@ def deprovision(directory: ScimDirectory, person: Person) -> None:
     deactivate(person)
     person.scim_memberships.all().delete()
     sync_roles(directory, [person.pk])
-    fields = {"organisation_id": person.organisation_id, "user_name": None, "attributes": {}, "is_deleted": True}
-    person.scim_user, _ = ScimUser.objects.update_or_create(person=person, defaults=fields)
+    person.scim_user, _ = ScimUser.objects.update_or_create(
+        person=person,
+        defaults={"organisation_id": person.organisation_id, "user_name": None, "attributes": {}, "is_deleted": True},
+    )
 
 
 def release_address(directory: ScimDirectory, leaver: Person) -> None:

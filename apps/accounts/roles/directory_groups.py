@@ -74,8 +74,8 @@ def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     role = mapping.role
     mapping.delete()
     # If another group maps to the role, members of this one lose it at their next sign-in, which has no actor.
-    other_members = RoleAssignment.objects.filter(role=role, source=PROVIDER).exclude(person_id=by.pk)
-    lost_permissions = sorted(get_role_permissions(role)) if other_members.exists() else []
+    member_ids = set(RoleAssignment.objects.filter(role=role, source=PROVIDER).values_list("person_id", flat=True))
+    lost_permissions = sorted(get_role_permissions(role)) if member_ids - {by.pk} else []
     record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group, lost=lost_permissions)
     provisioning.sync_mapping(mapping)
     if GroupMapping.objects.filter(role=role, provider=PROVIDER).exists():
