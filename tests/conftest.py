@@ -118,7 +118,7 @@ def pytest_collection_finish() -> None:
 def django_db_setup(django_test_environment: None, django_db_blocker: Any) -> Iterator[None]:
     """Give this process a private copy of the template database. It is discarded with the server."""
     with django_db_blocker.unblock():
-        template.clone(f"test_portal_{os.environ.get('PYTEST_XDIST_WORKER', 'alone')}")
+        template.clone(template.get_clone_name())
         db_cleanup.disable_autovacuum()
     yield
     with django_db_blocker.unblock():

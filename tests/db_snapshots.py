@@ -2,7 +2,7 @@
 
 The shared functions that a test's setup calls form a path in a tree of snapshots, so a snapshot is only restored onto
 the rows that it was built on. A second connection commits the restored rows, and they are deleted after the test.
-Once anything else has queried the database, shared functions run normally.
+Once anything else has queried the database, or on any other database, shared functions run normally.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from apps.deployments.production import host
 from apps.providers.simulation import Simulators
 from tests.db_cleanup import list_tables
 from tests.db_triggers import get_replica_role_connection
+from tests.template import get_clone_name
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -113,7 +114,8 @@ def shared_rows(max_age_seconds: float = 20) -> Callable[[Callable[P, T]], Calla
         @functools.wraps(build)
         def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
             state, arguments = _setup_state.get(), [*args, *kwargs.values()]
-            if state is None or not state.can_share:
+            uses_test_database = connection.settings_dict["NAME"] == get_clone_name()
+            if state is None or not state.can_share or not uses_test_database:
                 return build(*args, **kwargs)
             argument_keys = tuple(state.get_argument_key(argument) for argument in arguments)
             if None in argument_keys:

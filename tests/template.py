@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -52,6 +53,11 @@ def _configure_for_tests(connection: Any) -> None:
         cursor.execute("SELECT tablename::text FROM pg_policies WHERE schemaname = 'public'")
         for (table,) in cursor.fetchall():
             cursor.execute(f'ALTER TABLE "{table}" FORCE ROW LEVEL SECURITY')
+
+
+def get_clone_name() -> str:
+    """Return the name of this test process's own database."""
+    return f"test_portal_{os.environ.get('PYTEST_XDIST_WORKER', 'alone')}"
 
 
 def clone(name: str) -> None:
