@@ -51,7 +51,7 @@ from apps.timeline.audit_log import SYSTEM
 
 MAIN_TEAM = TEAMS[0]
 PROBE_HISTORY = timedelta(minutes=25)
-PROBE_INTERVAL_SECONDS = 10
+PROBE_INTERVAL_SECONDS = 30
 REQUESTS_PER_ROUND = verification.REQUESTS_PER_SAMPLE
 OUTAGE_DELAY = timedelta(minutes=3, seconds=40)
 OUTAGE_FAILURE_PERCENT = 33
