@@ -40,7 +40,9 @@ def collect_claims(
     state = get_state()
     for deployment in deployments:
         if deployment["live"]:
-            yield Claim("GET /deployments", "live", deployment["reference"], deployment["reference"] == state.latest)
+            yield Claim(
+                "GET /deployments", "live", deployment["reference"], deployment["reference"] in state.live_shares
+            )
     for path in ("/", "/services/", f"/services/{service}/"):
         text = get_page(path)
         yield from _extract_page_claims(path, text, versions, get_state())
@@ -51,8 +53,8 @@ def _extract_api_claims(environment: Mapping[str, Any], state: ProductionState) 
     if live is None or not live["is_current"]:
         yield Claim(source, "live", "unknown", None)
         return
-    yield Claim(source, "live", live["reference"], live["reference"] == state.latest)
-    yield Claim(source, "share", live["percent"], live["percent"] == state.percent)
+    yield Claim(source, "live", live["reference"], live["reference"] in state.live_shares)
+    yield Claim(source, "share", live["percent"], (live["reference"], live["percent"]) in state.live_shares.items())
     yield Claim(source, "pinned", bool(environment["pinned"]), bool(environment["pinned"]) == state.pinned)
 
 
@@ -60,7 +62,7 @@ def _extract_page_claims(path: str, html: str, versions: Mapping[str, str], stat
     """The first release that a page marks as live is production's."""
     if match := LIVE_VERSION_RE.search(html):
         version = unescape(match[1]).strip()
-        yield Claim(path, "live", version, version == versions.get(state.latest))
+        yield Claim(path, "live", version, version in map(versions.get, state.live_shares))
         pinned = "data-pinned" in html
         yield Claim(path, "pinned", pinned, pinned == state.pinned)
     if HEALTHY_RE.search(html):

@@ -20,6 +20,7 @@ from tests.truth.claims import collect_claims
 from tests.truth.world import SimulatedProject
 
 CHANGE_COUNT = 12
+SEED = 581230969  # includes a rolling release back to an earlier deployment
 
 
 @pytest.mark.django_db
@@ -32,10 +33,9 @@ def test_pages_and_api_match_provider_state_after_random_changes(
     connection = ConnectionFactory(organisation=team, simulators=simulators)
     EnvironmentFactory(service=ServiceFactory(organisation=team, slug="portal"), connections={"hosting": connection})
     api_client, browser = Client(headers=TokenFactory(person=person, scopes=("read",)).header), sign_in(person)
-    seed = random.randrange(10**9)
     # `changed_at` is far in the past, so a wrong claim counts as false instead of stale.
-    world, audit = SimulatedProject(simulators, "prj_portal", random.Random(seed)), Audit(changed_at=-1000.0)
-    history = [f"seed {seed}"]
+    world, audit = SimulatedProject(simulators, "prj_portal", random.Random(SEED)), Audit(changed_at=-1000.0)
+    history = []
 
     def get_json(path: str) -> Any:
         return api_client.get(path).json()

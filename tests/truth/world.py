@@ -20,6 +20,14 @@ class ProductionState:
     percent: float | None
     pinned: bool  # a provider rollback blocks new releases
     broken: bool  # whether a served release returns errors
+    is_switch_back: bool = False  # whether the rolling release's deployment may count as a rollback
+
+    @property
+    def live_shares(self) -> dict[str, float | None]:
+        """The deployments that may be called live, with their share. A rollback is live only at 100%."""
+        if self.percent is not None and self.is_switch_back:
+            return {self.latest: self.percent} | dict.fromkeys(self.serves - {self.latest}, 100 - self.percent)
+        return {self.latest: self.percent}
 
 
 class SimulatedProject:
@@ -28,6 +36,7 @@ class SimulatedProject:
     def __init__(self, outside: Simulators, project: str, rng: random.Random) -> None:
         self.outside, self.project, self.rng = outside, project, rng
         self.build_count = 0
+        self.newest_unreleased = ""  # the latest build, until it has served production
 
     def get_state(self) -> ProductionState:
         """Return the current production state."""
@@ -38,7 +47,10 @@ class SimulatedProject:
         broken = any(vercel["deployments"][deployment]["broken"] for deployment in serves)
         if rolling and rolling["deployment"] != current:
             current, percent = rolling["deployment"], float(rolling["percent"])
-        return ProductionState(serves | {current}, current, percent, bool(state["rollbackDescription"]), broken)
+        if self.newest_unreleased in serves:
+            self.newest_unreleased = ""
+        is_pinned, is_switch_back = bool(state["rollbackDescription"]), current != self.newest_unreleased
+        return ProductionState(serves | {current}, current, percent, is_pinned, broken, is_switch_back)
 
     def make_random_change(self) -> str:
         """Perform a random action without notifying the portal."""
@@ -57,6 +69,7 @@ class SimulatedProject:
     def build(self) -> str:
         """Push a possibly broken release, which goes live unless the project blocks new releases."""
         build_result = self._push(broken=self.rng.random() < 0.4)
+        self.newest_unreleased = build_result["deployment"]
         return f"{build_result['deployment']} was built and is {build_result['substate']}"
 
     def fail_build(self) -> str:
@@ -102,6 +115,8 @@ class SimulatedProject:
         return self.outside.run_action("vercel", "push", project=self.project, version=version, **params)
 
     def _end_rolling(self) -> bool:
+        if self.get_state().latest == self.newest_unreleased:
+            self.newest_unreleased = ""
         was_rolling = bool(self.outside.state("vercel")["simulation"]["rolling_release"])
         self.outside.update_settings("vercel", rolling_release=False)
         return was_rolling
