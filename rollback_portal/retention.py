@@ -22,7 +22,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.image_models import RegistryImage
 from apps.detection import alert_storage
-from apps.detection.verification.models import VerificationSample
+from apps.health.models import VerificationSample
 from apps.providers.models import Delivery, Receipt, RejectedDelivery, RunnerJob
 from apps.rollbacks.models import LogLine, RowCount
 from apps.webhooks.models import WebhookDelivery

@@ -64,6 +64,7 @@ INSTALLED_APPS = [
     "apps.providers",
     "apps.approvals",
     "apps.deployments",
+    "apps.health",
     "apps.playbooks",
     "apps.incidents",
     "apps.checks",

@@ -18,15 +18,17 @@ from django.db import connection, transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
-from apps.checks import events, http, readings, served_version
-from apps.checks.models import Probe, ProbeRound
-from apps.checks.redirects import RedirectChain, follow_urls
+from apps.checks import events
+from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
 from apps.deployments.models import Environment
 from apps.deployments.production.live_sync import apply_url_reports
 from apps.deployments.runner_assignments import find_probe_route
+from apps.health import http, readings, served_version
+from apps.health.models import ProbeRound
+from apps.health.redirects import RedirectChain, follow_urls
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, record_event
 

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from apps.checks.http import ProbeResult, build_url, list_probe_urls, probe_url
-from apps.checks.redirects import RedirectChain, StopReason, follow_url, follow_urls
 from apps.deployments.models import Environment
 from apps.deployments.runner_assignments import find_probe_route
+from apps.health.http import ProbeResult, build_url, list_probe_urls, probe_url
+from apps.health.redirects import RedirectChain, StopReason, follow_url, follow_urls
 from apps.providers.runners.probe_route import ProbeRoute
 from rollback_portal.sdk import http_client
 

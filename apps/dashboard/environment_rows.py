@@ -15,8 +15,8 @@ from apps.core.database_functions import database_function
 from apps.deployments.models import Environment
 from apps.deployments.overview import ProductionSummary, summarize_environments
 from apps.deployments.targets.eligibility import TargetStatus
-from apps.detection.verification.models import ReleaseObservation
-from apps.incidents.health import Health
+from apps.health.models import ReleaseObservation
+from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.rollbacks.declaration import get_proposal_url
 from apps.rollbacks.models import Rollback

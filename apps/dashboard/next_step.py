@@ -12,8 +12,8 @@ from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
 from apps.deployments.targets.candidates import Target, explain_no_target, list_targets, select_for_proposal
+from apps.health.status import Health
 from apps.incidents.environment_status import get_overall_health, list_statuses
-from apps.incidents.health import Health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep
 from apps.incidents.states import IncidentState

@@ -16,7 +16,6 @@ from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField,
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.checks.readings import Point, get_recent_error_rates
 from apps.communications.models import Update
 from apps.communications.page_models import Page
 from apps.core.database_functions import database_function
@@ -25,7 +24,8 @@ from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unf
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.verdicts import build_has_verdict_filter
 from apps.deployments.verification import VerificationState
-from apps.incidents.health import Health, get_health_by_environment
+from apps.health.readings import Point, get_recent_error_rates
+from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.readiness.results import ReadinessState
 from apps.rollbacks.models import Rollback

@@ -16,10 +16,10 @@ from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.deployments.targets.candidates import Suspect
+from apps.health.status import Health
 from apps.incidents import scope
 from apps.incidents.affected import AffectedNames, get_affected_names
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
-from apps.incidents.health import Health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline, rank_suspects

@@ -22,7 +22,6 @@ from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
 from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
-from apps.checks.models import ProbeRound
 from apps.communications.status_page import public_page
 from apps.demo import connections, practice_environment, team_profiles
 from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
@@ -41,6 +40,7 @@ from apps.demo.uptime import backfill_check_summaries
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, ServiceComponent
 from apps.detection import alert_rules, watches
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook

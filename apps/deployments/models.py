@@ -16,6 +16,7 @@ from apps.deployments.former_names import OrFormer
 from apps.deployments.freeze_models import Freeze as Freeze
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.image_models import DeploymentImageFields
+from apps.deployments.monitoring import Monitoring
 from apps.deployments.querysets import ArchivableQuerySet, VisibleQuerySet
 from apps.deployments.schedule_models import ReleaseWindow, Reservation  # noqa: F401 (registers the models)
 from apps.deployments.verification import (
@@ -106,10 +107,11 @@ class Environment(OrganisationRow):
     """Where a service runs: its public URL, how to read its live version, and the connections that change it.
 
     - `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
-    - `probe` configures the external probe: {"paths": [...], "every_seconds": 10}.
+    - `probe` and `error_limit_percent` store the monitoring settings. Read them through `monitoring`.
     - `host_report` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
       "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
-      "problem" is a failed query; the optional "live_problem" is a fault in the live release.
+      "problem" is a failed query; the optional "live_problem" is a fault in the live release. A host that reports
+      its processes adds "processes": {name: {"restarts", "is_crashing"}}, for those that restarted or are crashing.
     - `url_report` is the version last read from the public URL: {"at", "version"}.
     - `live` is derived from both and from registrations. `live_source` names its source (host, address, run or
       registration), and `live_seen_at` is when that source last confirmed it.
@@ -172,6 +174,10 @@ class Environment(OrganisationRow):
     def known_names(self) -> frozenset[str]:
         """The current name and all former ones."""
         return frozenset({self.name, *self.former_names})
+
+    @property
+    def monitoring(self) -> Monitoring:
+        return Monitoring.from_stored(self.probe or {}, self.error_limit_percent)
 
     @property
     def has_version_check(self) -> bool:
@@ -320,6 +326,11 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     good = models.BooleanField(null=True)
     verification_state = models.CharField(max_length=12, blank=True, default="", db_default="")  # "": never observed
     verification_reason = models.TextField(blank=True, default="", db_default="")
+    verification_coverage = models.CharField(max_length=100, blank=True, default="", db_default="")  # of the last pass
+    verification_attempt = models.PositiveIntegerField(default=0, db_default=0)  # a change restarts the observation
+    # The state above is that of the latest attempt. These two outlast an attempt that is pending or finds nothing.
+    passed_verification = models.BooleanField(default=False, db_default=False)  # and nothing was found against it since
+    adverse_evidence_at = models.DateTimeField(null=True)  # it looked faulty, but not conclusively; a pass clears this
     preview_reviewed = models.BooleanField(null=True)
     flags = ArrayField(models.CharField(max_length=100), default=list)
     migrations = models.JSONField(default=list)
@@ -379,7 +390,9 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     def verification(self) -> Verification:
         """The result of automatically verifying this deployment. A person's own verdict is in the `good` field."""
         if self.verification_state:
-            return Verification(VerificationState(self.verification_state), self.verification_reason)
+            state = VerificationState(self.verification_state)
+            coverage = self.verification_coverage if state == VerificationState.VERIFIED else ""
+            return Verification(state, self.verification_reason, coverage)
         has_been_live = self.served_at is not None
         if not has_been_live:
             return Verification(VerificationState.PENDING, "Not observed live yet.")

@@ -23,7 +23,11 @@ class VerificationState(models.TextChoices):
 
 @dataclass(frozen=True)
 class Verification:
-    """A deployment's verification state, and a sentence with the figures behind it."""
+    """A deployment's verification state, and a sentence with the figures behind it.
+
+    `coverage` says what a pass rests on, such as "home page only". It is empty for other states, and if it is unknown.
+    """
 
     state: VerificationState
     reason: str
+    coverage: str = ""

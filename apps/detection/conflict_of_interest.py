@@ -20,8 +20,8 @@ from apps.deployments.models import Environment
 from apps.detection.measurement import get_counted_reports
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState
-from apps.detection.verification.sampling import METRIC_ROLES
-from apps.detection.verification.source_changes import match_connection_changes
+from apps.health.sampling import METRIC_ROLES
+from apps.health.source_changes import match_connection_changes
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.models import Revision
 from apps.providers import events as connection_events

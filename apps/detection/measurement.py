@@ -10,7 +10,6 @@ from math import ceil
 from django.db.models import Count, Q, QuerySet, Sum
 from django.utils import timezone
 
-from apps.checks.models import ProbeRound
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
 from apps.detection.trigger import MetricReading
@@ -21,6 +20,7 @@ from apps.detection.trigger_baseline import (
     find_verification_baseline,
     update_history,
 )
+from apps.health.models import ProbeRound
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import CHECK_BY_SIGNAL
 from apps.providers import registry

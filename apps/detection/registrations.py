@@ -3,7 +3,7 @@
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.detection import alerts, merging, pre_approvals, thresholds
 from apps.detection.verification import retries
-from apps.incidents.health import register_measurement_source
+from apps.health.status import register_measurement_source
 from apps.incidents.merging import register_merge_handler
 from apps.providers.connections.webhooks import hook_received
 from apps.timeline.audit_log import event_recorded

@@ -16,7 +16,7 @@ from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
 from apps.detection.watch_polling import list_triggers
-from apps.incidents.health import ERROR_RATE, Measurement
+from apps.health.status import ERROR_RATE, Measurement
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import TriggerLevel
 

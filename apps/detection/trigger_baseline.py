@@ -17,8 +17,8 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
-from apps.detection.verification.models import ReleaseObservation, VerificationSample
-from apps.detection.verification.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES
+from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES
 from rollback_portal.sdk.contract import CheckResult
 
 MAX_READINGS = 120  # one hour of polls

@@ -25,10 +25,10 @@ from apps.detection.failed_verifications import VerificationFailure, find_live_f
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
-from apps.detection.verification.baseline import began_during_outage, follows_failed_release
-from apps.detection.verification.models import PUBLIC_URL_SOURCE
-from apps.detection.verification.sampling import METRIC_ROLES
-from apps.detection.verification.source_changes import find_last_change
+from apps.health.baseline import began_during_outage, follows_failed_release
+from apps.health.models import PUBLIC_URL_SOURCE
+from apps.health.sampling import METRIC_ROLES
+from apps.health.source_changes import find_last_change
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.views.presenters import describe_trigger

@@ -14,8 +14,8 @@ from django.db.models.functions import Coalesce
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.models import Environment
+from apps.health.status import Health, get_health_by_environment
 from apps.incidents import scope
-from apps.incidents.health import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.states import IncidentState
 

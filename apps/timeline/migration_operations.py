@@ -108,6 +108,22 @@ class UpdateModelState(Operation):
         return "Update the model state without changing the schema"
 
 
+class MoveModel(Operation):
+    """Move a model from another app into this one. It keeps its table. Use it inside `UpdateModelState`."""
+
+    def __init__(self, from_app_label: str, name: str) -> None:
+        self.from_app_label = from_app_label
+        self.name = name
+
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
+        model_name = self.name.lower()
+        model = state.models[self.from_app_label, model_name].clone()
+        state.remove_model(self.from_app_label, model_name)
+        model.app_label = app_label
+        model.options.setdefault("db_table", f"{self.from_app_label}_{model_name}")
+        state.add_model(model)
+
+
 class AddTenantConstraints(Operation):
     """Add UNIQUE (organisation_id, id) to these apps' tables and a composite foreign key to each reference.
 

@@ -175,11 +175,20 @@ class Finding:
 class CheckResult:
     """The result of a check. `passed` is None if the provider could not be read, so the result is unknown.
 
-    `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A metric check also sets `value`
-    in the check's unit, the window actually covered, and the number of samples. A row count check sets `counts` by
-    name. `cause` is the provider's error, if one made the result unknown. A failure `is_transient` if the check may
+    `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A row count check sets `counts`
+    by name. `cause` is the provider's error, if one made the result unknown. A failure `is_transient` if the check may
     pass while its step waits, as CI does; it then never blocks a proposal. `has_error` tells an unknown result whose
     read failed from one where the provider has no data.
+
+    A metric check sets `value` in the check's unit, and states what it measured:
+
+    - `window_seconds` and `as_of`: the length and the end of the period that the data covers.
+    - `requests` and `failures`: the incoming requests in that period, and those that failed with a server error. They
+      are estimates if the source samples. An idle service has 0 requests and no value; None means not measured.
+    - `samples`: how many requests the source actually observed. Tests of significance use this number.
+    - `resolution_seconds`: the time between the source's data points.
+    - `delay_seconds`: the longest time that a request normally takes to appear in a result.
+    - `incomplete_reason`: why data is known to be missing, such as an exhausted quota. The value may then be too low.
     """
 
     passed: bool | None
@@ -193,6 +202,11 @@ class CheckResult:
     cause: ErrorCause | None = None
     is_transient: bool = False
     has_error: bool = field(default=False, compare=False)
+    requests: float | None = None
+    failures: float | None = None
+    resolution_seconds: float | None = None
+    delay_seconds: float | None = None
+    incomplete_reason: str = ""
 
     @classmethod
     def from_message(

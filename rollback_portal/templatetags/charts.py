@@ -14,7 +14,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import Truncator
 
-from apps.checks.readings import Point
+from apps.health.readings import Point
 from rollback_portal.templatetags import formatting, times
 from rollback_portal.templatetags.chart_frame import (
     TimeAxis,

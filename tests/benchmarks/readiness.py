@@ -24,7 +24,7 @@ from apps.deployments.models import Deployment, Environment, EnvironmentConnecti
 from apps.deployments.production.host import fetch_host_report
 from apps.deployments.targets import image_checks, image_lookup
 from apps.deployments.targets import probe as target_probe
-from apps.detection.verification.models import ReleaseObservation
+from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.readiness import change_events, checking, polled_inputs, rechecks

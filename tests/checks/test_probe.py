@@ -10,12 +10,14 @@ from django.db import connection, connections
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.checks import probe_interval, readings
-from apps.checks.models import Probe, ProbeRound
+from apps.checks import probe_interval
+from apps.checks.models import Probe
 from apps.checks.probe import run_due_probes
 from apps.checks.templatetags.probe_intervals import describe_probe_intervals
 from apps.deployments.views.service_page import build_environment_panels
-from apps.incidents.health import get_health
+from apps.health import readings
+from apps.health.models import ProbeRound
+from apps.health.status import get_health
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.models import Event
 from tests.checks.support.probing import probe_environment
@@ -185,21 +187,21 @@ def test_steady_error_rate_of_single_requests_is_drawn_as_steady(environment):
     points = readings.get_error_rate_series(environment, timezone.now() - timedelta(hours=1))
     assert len(points) > 40
     assert all(25 <= percent <= 36 for _, percent in points)
-    metrics = readings.get_chart_metrics(environment)
+    metrics = readings.get_readings(environment)
     assert (metrics.error_percent, metrics.sample_description) == (30, "9 of 30 requests in 5 min")
 
 
 def test_metrics_compare_now_with_hour_before_release(environment):
     # 90 healthy rounds, then 6 with 4 of 10 requests failing. Latency is 100 ms plus the failure count.
     create_rounds(environment, *([0] * 90 + [4] * 6), every=10)
-    metrics = readings.get_chart_metrics(environment, before=timezone.now() - timedelta(seconds=65))
+    metrics = readings.get_readings(environment, before=timezone.now() - timedelta(seconds=65))
     assert (metrics.error_percent, metrics.baseline_error_percent, metrics.stale) == (40.0, 0.0, False)
     assert (metrics.max_latency_ms, metrics.baseline_max_latency_ms) == (104, 100)
-    assert readings.get_chart_metrics(environment, now=timezone.now() + timedelta(minutes=5)).stale
+    assert readings.get_readings(environment, now=timezone.now() + timedelta(minutes=5)).stale
 
 
 def test_metrics_are_empty_and_stale_without_rounds(environment):
-    metrics = readings.get_chart_metrics(environment)
+    metrics = readings.get_readings(environment)
     assert (metrics.error_percent, metrics.stale) == (None, True)
     assert readings.get_error_rate_series(environment, timezone.now() - timedelta(hours=1)) == []
 
@@ -270,10 +272,10 @@ def test_dns_failure_counts_as_unmeasured(environment):
 
 def test_rounds_of_previous_release_are_ignored(environment):
     create_rounds(environment, 1, 1, 0, every=15, requests=1)
-    assert readings.get_chart_metrics(environment).error_percent == pytest.approx(66.7, abs=0.1)
+    assert readings.get_readings(environment).error_percent == pytest.approx(66.7, abs=0.1)
     # Only the last, successful round is newer than the release.
     environment.live_since = timezone.now() - timedelta(seconds=10)
-    assert readings.get_chart_metrics(environment).error_percent == 0
+    assert readings.get_readings(environment).error_percent == 0
     ((_, measured),) = readings.iter_measurements([environment], timezone.now())
     assert measured.is_within_threshold
 

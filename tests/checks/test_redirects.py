@@ -4,9 +4,9 @@ import socket
 
 import pytest
 
-from apps.checks import redirects, served_version
 from apps.checks.url_checks import run_check
 from apps.deployments.models import Environment
+from apps.health import redirects, served_version
 from rollback_portal.sdk import http_client
 from tests.providers.relay import write_certificate
 from tests.runners.support.private_site import serve_site

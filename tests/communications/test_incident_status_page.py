@@ -11,10 +11,10 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
-from apps.checks.models import ProbeRound
 from apps.communications.status_page import live, shared_links
 from apps.communications.updates.incident_status import build_status
 from apps.communications.updates.lifecycle import post_update
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.rollbacks import events as runs

@@ -8,13 +8,13 @@ from xml.etree import ElementTree
 import pytest
 from django.utils import timezone
 
-from apps.checks.models import ProbeRound
 from apps.communications.models import Component, DailyCheckSummary
 from apps.communications.status_page import public_page
 from apps.communications.status_page.check_summaries import summarise_checks
 from apps.communications.status_page.uptime import list_histories
 from apps.communications.updates.lifecycle import post_update
 from apps.communications.updates.resolution import post_resolution
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page

@@ -9,12 +9,12 @@ import pytest
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from apps.checks.models import ProbeRound
 from apps.communications.models import Component, StatusPage
 from apps.communications.status_page import public_page
 from apps.communications.updates.lifecycle import post_update
 from apps.communications.updates.unannounced_incidents import mark_not_public
 from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from tests.accounts.browser import localhost_site, open_page

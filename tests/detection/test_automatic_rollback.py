@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from apps.approvals.rules.standard_rules import create_missing_rules
-from apps.checks.models import ProbeRound
 from apps.communications.models import Notification
 from apps.communications.notifications.delivery import deliver_due
 from apps.communications.paging import alert_paging
@@ -18,9 +17,10 @@ from apps.detection import alert_rules, events, verdicts, watches
 from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
+from apps.health.models import ProbeRound
+from apps.health.status import get_health
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging
-from apps.incidents.health import get_health
 from apps.incidents.models import Incident
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback

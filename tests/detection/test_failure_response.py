@@ -9,12 +9,12 @@ from django.utils import timezone
 from django.utils.html import escape
 
 from apps.accounts.models import Role
-from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
 from apps.deployments.production.merging import merge_deployments
 from apps.deployments.targets.eligibility import get_eligibility
 from apps.detection import conflict_of_interest, events, one_click_rollback
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging, scope
 from apps.incidents.models import Incident

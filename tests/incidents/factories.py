@@ -12,10 +12,10 @@ from factory.django import DjangoModelFactory
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation
-from apps.checks.error_rate import MAX_WINDOW
-from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment, Environment
+from apps.health.error_rate import MAX_WINDOW
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM

@@ -9,10 +9,10 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.checks.readings import get_chart_metrics
 from apps.dashboard.situation import Situation
+from apps.health.readings import get_readings
+from apps.health.status import get_health
 from apps.incidents import lifecycle
-from apps.incidents.health import get_health
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
@@ -53,7 +53,7 @@ def test_home_page_shows_measured_health(
 def test_synthetic_error_rate_equals_chart_reading(environment: Any, failures: int | None) -> None:
     if failures is not None:
         record_probe_round(environment, failures)
-    assert get_health(environment).synthetic_error_percent == get_chart_metrics(environment).error_percent
+    assert get_health(environment).synthetic_error_percent == get_readings(environment).error_percent
     assert get_health(environment, timezone.now() + timedelta(hours=1)).synthetic_error_percent is None
 
 

@@ -10,12 +10,12 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.checks.models import ProbeRound
 from apps.communications.updates import message_templates
 from apps.communications.updates.message_templates import MessageTemplate
 from apps.dashboard.situation import Situation
 from apps.deployments.production.discovery import get_or_create_release
 from apps.deployments.production.live_sync import apply_url_report
+from apps.health.models import ProbeRound
 from apps.incidents.models import Attachment, Incident, Note
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 

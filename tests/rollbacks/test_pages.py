@@ -11,9 +11,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment
+from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
 from apps.playbooks import upkeep
 from apps.rollbacks import lifecycle, proposals

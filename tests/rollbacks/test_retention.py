@@ -15,8 +15,8 @@ from django.db import connection
 from django.utils import timezone
 
 from apps.accounts.models import IdempotentResponse
-from apps.checks.models import ProbeRound
 from apps.core.clock import frozen_at
+from apps.health.models import ProbeRound
 from apps.providers.connections.webhooks import receive_from_socket
 from apps.providers.models import Delivery, Receipt
 from apps.rollbacks import lifecycle

@@ -10,14 +10,13 @@ from types import SimpleNamespace
 import pytest
 from django.utils import timezone
 
-from apps.checks import http, served_version
 from apps.checks.url_checks import run_check
 from apps.deployments import lifecycle
 from apps.deployments.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
-from apps.detection.verification import sampling
-from apps.detection.verification.models import SampleProblem
-from apps.incidents.health import get_health
+from apps.health import http, sampling, served_version
+from apps.health.models import SampleProblem
+from apps.health.status import get_health
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections import rechecks
 from apps.providers.models import Connection, Runner, RunnerJob

@@ -6,8 +6,8 @@ from uuid import UUID
 from django import template
 
 from apps.checks.probe_interval import describe_intervals
-from apps.checks.readings import list_latest_rounds
 from apps.deployments.views.service_page import EnvironmentPanel
+from apps.health.readings import list_latest_rounds
 
 register = template.Library()
 

@@ -12,7 +12,7 @@ from apps.accounts.visibility import Visibility as ScopeVisibility
 from apps.communications.chat import group_progress
 from apps.communications.updates.message_templates import list_templates
 from apps.deployments.models import Pin
-from apps.incidents.health import get_health
+from apps.health.status import get_health
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
 from apps.rollbacks.interventions.options import list_options

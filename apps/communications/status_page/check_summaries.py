@@ -8,12 +8,12 @@ from django.db.models import OuterRef, Subquery, Sum
 from django.db.models.functions import TruncDate
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.checks.models import ProbeRound
 from apps.communications.models import Component, DailyCheckSummary
 from apps.communications.status_page.components import HISTORY_PERIOD
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.health.models import ProbeRound
 
 
 @periodic_task("summarise synthetic checks", interval_seconds=900)

@@ -17,9 +17,9 @@ from uuid import UUID
 from apps.communications.models import Component, Maintenance
 from apps.communications.updates.incident_status import WORST_FIRST
 from apps.communications.updates.unannounced_incidents import get_unannounced_incidents
+from apps.health.status import Health, get_health_by_environment
 from apps.incidents import scope
 from apps.incidents.environment_status import OPERATIONAL, get_statuses_by_incident
-from apps.incidents.health import Health, get_health_by_environment
 from apps.incidents.models import Incident
 
 HISTORY_DAYS = 90

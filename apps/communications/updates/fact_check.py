@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 
 from django.utils import timezone
 
-from apps.checks.readings import exceeds_threshold, get_current_readings
 from apps.core.exceptions import InvalidInputError
+from apps.health.readings import exceeds_threshold, get_readings
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -94,7 +94,7 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     now = timezone.now()
     failing_percents = []
     for environment in scope.get_environments(incident):
-        readings = get_current_readings(scope.focus_on(incident, environment), now)
+        readings = get_readings(environment, now=now)
         if exceeds_threshold(readings, environment.error_limit_percent):
             failing_percents.append(readings.error_percent or 0)
 

@@ -10,12 +10,12 @@ from django.urls import reverse
 from django.utils import timezone
 from django.utils.text import Truncator
 
-from apps.checks.readings import get_current_readings as get_probe_metrics
 from apps.communications.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.health.readings import get_readings
+from apps.health.status import format_percent
 from apps.incidents import affected, scope
-from apps.incidents.health import format_percent
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import find_rollback_target, rank_suspects
 from apps.playbooks.definition.guidance import Message
@@ -226,7 +226,7 @@ def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
         problems.append(f"{provider.name}: {check_result.message}")
     if problems:
         return FormattedMeasurement(problem=f"Could not fetch the error rate. {' '.join(problems)}")
-    probe_metrics = get_probe_metrics(incident)
+    probe_metrics = get_readings(incident.environment)
     if probe_metrics.error_percent is None or probe_metrics.stale:
         return FormattedMeasurement(
             problem="Could not fetch the error rate: no connected provider or synthetic check reports it."

@@ -10,7 +10,7 @@ from apps.accounts.visibility import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.inbox import build_inbox
 from apps.deployments.models import Environment
-from apps.incidents.health import get_health_by_environment
+from apps.health.status import get_health_by_environment
 
 register = template.Library()
 register.simple_tag(build_inbox)

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.detection.verification import observations
-from apps.detection.verification.models import VerificationSample
+from apps.health.models import VerificationSample
 
 SAMPLE_INTERVAL = timedelta(minutes=1)
 BASELINE_SAMPLE_COUNT = 15

@@ -13,7 +13,7 @@ from apps.deployments.verification import VerificationState
 from apps.deployments.views.service_page import HistoryRow
 from apps.detection.verification.charts import Chart, load_charts
 from apps.detection.verification.connection_errors import load_connection_errors
-from apps.detection.verification.models import VerificationSample
+from apps.health.models import VerificationSample
 
 register = template.Library()
 

@@ -9,10 +9,10 @@ from enum import Enum, auto
 from functools import cached_property
 from statistics import median
 
-from apps.detection.verification import statistics
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
-from apps.detection.verification.statistics import ErrorCounts, Outcome, SeriesComparison
-from apps.detection.verification.window import Interval, Window
+from apps.health import statistics
+from apps.health.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
+from apps.health.statistics import ErrorCounts, Outcome, SeriesComparison
+from apps.health.window import Interval, Window
 
 MAX_RECENT_BASELINE_AGE = timedelta(minutes=15)
 MIN_FAILURE_DURATION = timedelta(seconds=20)  # shorter bursts of errors do not end the window early

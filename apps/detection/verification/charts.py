@@ -12,9 +12,9 @@ from uuid import UUID
 from django.db.models import F
 
 from apps.deployments.models import Deployment, Environment
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.detection.verification.statistics import compute_known_median
-from apps.detection.verification.window import Window
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.statistics import compute_known_median
+from apps.health.window import Window
 
 # In the units of the SVG's view box, which is 300 by 60. The release starts at RELEASE_X.
 WIDTH, RELEASE_X = 300, 100

@@ -10,7 +10,7 @@ from django.db.models import F
 
 from apps.deployments.models import Deployment
 from apps.deployments.verification import VerificationState
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 
 UNSUCCESSFUL_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 

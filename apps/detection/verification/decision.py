@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 
 from apps.deployments.verification import Verification, VerificationState
 from apps.detection.verification.assessment import Assessment, SourceSamples, Status
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, VerificationSample
-from apps.detection.verification.window import Window
+from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample
+from apps.health.window import Window
 from rollback_portal.sdk.durations import format_duration
 
 

@@ -12,11 +12,11 @@ from apps.deployments.models import Environment
 from apps.deployments.production.host import get_hosting_connection
 from apps.deployments.verification import VerificationState
 from apps.detection.maintenance import find_maintenance
-from apps.detection.verification.baseline import follows_failed_release
 from apps.detection.verification.decision import IncidentContext
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation
-from apps.detection.verification.source_changes import find_last_change
-from apps.detection.verification.window import Window
+from apps.health.baseline import follows_failed_release
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
+from apps.health.source_changes import find_last_change
+from apps.health.window import Window
 from apps.incidents.models import Incident
 from apps.incidents.release_evidence import select_impact_end
 from apps.rollbacks.environment_queue import is_only_monitoring

@@ -19,10 +19,10 @@ from apps.deployments.production.live_release import lock_environment
 from apps.deployments.verification import Verification, VerificationState
 from apps.detection import failed_verifications
 from apps.detection.verification import decision, interference
-from apps.detection.verification.baseline import collect_baseline, find_previous_period
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.detection.verification.sampling import has_metric_source
-from apps.detection.verification.window import MINUTE, Window
+from apps.health.baseline import collect_baseline, find_previous_period
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.sampling import has_metric_source
+from apps.health.window import MINUTE, Window
 from apps.timeline.audit_log import SYSTEM, record_event
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)

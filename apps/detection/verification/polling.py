@@ -24,9 +24,10 @@ from apps.deployments.models import Deployment
 from apps.deployments.production import host_polling
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.verification import VerificationState
-from apps.detection.verification import observations, sampling
-from apps.detection.verification.models import ReleaseObservation, VerificationSample
-from apps.detection.verification.window import Window
+from apps.detection.verification import observations
+from apps.health import sampling
+from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health.window import Window
 
 POLL_SECONDS = 5
 BATCH_SIZE = 100

@@ -9,7 +9,6 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.checks import error_rate
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
@@ -22,6 +21,7 @@ from apps.drills import events, lifecycle
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import OPEN_STATES, DrillState, transition
 from apps.drills.unattended import notifications, preconditions
+from apps.health import error_rate
 from apps.incidents import environment_status
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.library import get_definition

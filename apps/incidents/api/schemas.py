@@ -12,10 +12,10 @@ from pydantic import Field
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.accounts.visibility import get_visibility
+from apps.health.status import get_health
 from apps.incidents import impact_history, scope
 from apps.incidents.affected import get_affected_names, list_component_marks
 from apps.incidents.duplicates import list_duplicates
-from apps.incidents.health import get_health
 from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.page.situation import rank_suspects

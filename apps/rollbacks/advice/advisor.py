@@ -14,9 +14,9 @@ from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.rules.vocabulary import DATA_LOSS
-from apps.checks.readings import exceeds_threshold, get_current_readings
 from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Deployment
+from apps.health.readings import exceeds_threshold, get_readings
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import find_rollback_target, get_recovery_deadline, rank_suspects
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
@@ -153,7 +153,7 @@ def _add_measured_error_rate(answers: Symptoms, incident: Incident, matrix: tupl
         return answers
     if not any(has_error_rate_range(row.rule) for row in matrix):
         return answers
-    readings = get_current_readings(incident)
+    readings = get_readings(incident.environment)
     return answers if readings.stale else replace(answers, error_percent=readings.error_percent)
 
 
@@ -163,7 +163,7 @@ def get_default_answers(incident: Incident) -> Symptoms:
     last_decision = decisions.order_by("-seq").first()
     if last_decision is not None:
         return parse_answers(last_decision.details["answers"])
-    readings = get_current_readings(incident)
+    readings = get_readings(incident.environment)
     is_over_limit = exceeds_threshold(readings, incident.environment.error_limit_percent)
     error_percent = readings.error_percent if is_over_limit else None
     if error_percent is None:

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from apps.checks.served_version import check_serving
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment
+from apps.health.served_version import check_serving
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release

@@ -10,10 +10,10 @@ from django.db.models import Case, DateTimeField, F, Func, OuterRef, Q, Subquery
 from django.db.models.functions import Cast
 from django.utils import timezone
 
-from apps.checks.readings import Point, Readings, exceeds_threshold, get_chart_metrics, get_error_rate_series
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
 from apps.deployments.targets.suspects import get_go_live
+from apps.health.readings import Point, Readings, exceeds_threshold, get_error_rate_series, get_readings
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -100,7 +100,7 @@ def build_chart(
     environment = incident.environment
     threshold = environment.error_limit_percent
     points = get_error_rate_series(environment, chart_start, chart_end)
-    metrics = get_chart_metrics(environment, released_at, as_of)
+    metrics = get_readings(environment, released_at, as_of)
     if released_at is None:  # without a release time, there is no baseline from before the release
         metrics = replace(metrics, baseline_error_percent=None, baseline_max_latency_ms=None)
     if metrics.at and _ends_at(points, metrics.at):

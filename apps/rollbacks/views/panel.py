@@ -22,7 +22,7 @@ from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import read_submitted_vote
-from apps.checks.readings import Readings, get_chart_metrics
+from apps.health.readings import Readings, get_readings
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.rollbacks.effects import summarise_effects
@@ -91,7 +91,7 @@ def build_panel_context(request: Request, rollback: Rollback, options: PanelOpti
     # The rollback's own page streams a running rollback's progress, so a panel there need not load it on each reload.
     page_streams_status = not options.is_embedded and rollback.state not in DECISION_STATES
     if not page_streams_status:
-        readings = get_chart_metrics(rollback.environment) if rollback.state in STATES_WITH_ERROR_RATE else Readings()
+        readings = get_readings(rollback.environment) if rollback.state in STATES_WITH_ERROR_RATE else Readings()
         status = build_status_context(run, get_visibility(request.person), readings)
     return _add_viewer_context(request, run, status, options)
 

@@ -23,8 +23,8 @@ from apps.deployments.schedule_models import Reservation
 from apps.deployments.targets import candidates
 from apps.deployments.targets.eligibility import get_eligibility
 from apps.deployments.targets.identifiers import list_unstored_releases
+from apps.health.status import get_health
 from apps.incidents import scope
-from apps.incidents.health import get_health
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks import upkeep

@@ -15,10 +15,10 @@ from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
-from apps.checks.readings import Readings, exceeds_threshold
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin
 from apps.deployments.releases.windows import find_window
+from apps.health.readings import Readings, exceeds_threshold
 from apps.incidents.labels import get_label
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.scope import focus_on

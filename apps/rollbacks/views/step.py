@@ -14,9 +14,9 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
-from apps.checks.readings import get_chart_metrics
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
+from apps.health.readings import get_readings
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.rollbacks import commands, step_requests
 from apps.rollbacks.interventions import diagnosis, requests, results
@@ -87,7 +87,7 @@ def _render_page(
 ) -> HttpResponse:
     """Render the page on which an operator decides what to do about a step. `error` is from the submitted form."""
     run = load_run(rollback)
-    status = build_status_context(run, get_visibility(request.person), get_chart_metrics(rollback.environment))
+    status = build_status_context(run, get_visibility(request.person), get_readings(rollback.environment))
     failure = status.get("failure")
     context = {
         **status,

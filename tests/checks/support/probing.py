@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from apps.checks import http, probe
-from apps.checks.models import ProbeRound
+from apps.checks import probe
 from apps.core.clock import database_now
 from apps.deployments.models import Environment
+from apps.health import http
+from apps.health.models import ProbeRound
 
 
 def probe_environment(environment: Environment) -> ProbeRound | None:

@@ -2,8 +2,7 @@
 
 from datetime import timedelta
 
-from apps.checks.models import ProbeRound
-from apps.detection.verification.models import ReleaseObservation
+from apps.health.models import ProbeRound, ReleaseObservation
 
 
 def record_probe_hour(team, *, failures=0, slowest_ms=5, version=""):

@@ -9,10 +9,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from django.utils import timezone
 
-from apps.checks import http
 from apps.core.clock import frozen_at
 from apps.deployments.production.live_release import SOURCE_HOST, lock_environment, set_live
-from apps.detection.verification import polling, sampling
+from apps.detection.verification import polling
+from apps.health import http, sampling
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

@@ -8,9 +8,9 @@ from django.utils import timezone
 from django.utils.html import escape
 
 from apps.deployments import lifecycle
-from apps.detection.verification import sampling
-from apps.detection.verification.models import VerificationSample
-from apps.detection.verification.window import Window
+from apps.health import sampling
+from apps.health.models import VerificationSample
+from apps.health.window import Window
 from apps.providers import registry
 from rollback_portal.sdk.contract import CheckResult
 from tests.accounts.conftest import sign_in

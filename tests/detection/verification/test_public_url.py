@@ -6,8 +6,8 @@ import pytest
 
 from apps.deployments import lifecycle
 from apps.detection import failed_verifications
-from apps.detection.verification.baseline import MAX_SAMPLES_PER_SOURCE
-from apps.detection.verification.models import VerificationSample
+from apps.health.baseline import MAX_SAMPLES_PER_SOURCE
+from apps.health.models import VerificationSample
 from tests.detection.support.public_url import get_observation, record_probe_hour
 
 VERSION_ENDPOINT = {"path": "/", "header": "x-version"}

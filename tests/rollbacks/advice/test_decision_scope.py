@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.checks.readings import Readings
+from apps.health.readings import Readings
 from apps.playbooks.definition.guidance import DecisionRule
 from apps.playbooks.definition.vocabulary import Symptom
 from apps.playbooks.file_format.difference import diff_playbooks
@@ -79,7 +79,7 @@ def test_only_a_current_measurement_meets_a_threshold(
     donations, monkeypatch, error_percent, stale, severity, needs_error_rate
 ):
     readings = Readings(error_percent=error_percent, stale=stale)
-    monkeypatch.setattr(advisor, "get_current_readings", lambda incident: readings)
+    monkeypatch.setattr(advisor, "get_readings", lambda environment: readings)
     assessment = advisor.assess_incident(donations, Symptoms(Symptom.ERRORS)).judgement
     assert (assessment.severity, assessment.needs_error_rate) == (severity, needs_error_rate)
 

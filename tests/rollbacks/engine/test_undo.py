@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.checks import http, url_checks
+from apps.checks import url_checks
+from apps.health import http
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback

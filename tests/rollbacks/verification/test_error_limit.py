@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from apps.checks.models import ProbeRound
 from apps.deployments.models import Deployment
+from apps.health.models import ProbeRound
 from apps.rollbacks.models import Rollback
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING

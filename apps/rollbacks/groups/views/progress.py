@@ -16,7 +16,7 @@ from apps.approvals.states import ApprovalState
 from apps.deployments.models import Environment
 from apps.deployments.production.live_release import SOURCE_REGISTRATION
 from apps.deployments.production.live_status import LiveStatus, get_live_status
-from apps.incidents.health import Health, get_health_by_environment
+from apps.health.status import Health, get_health_by_environment
 from apps.rollbacks.changes import Effect, get_step_change, has_run
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus

@@ -8,11 +8,11 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 from statistics import median
 
-from apps.checks import http, served_version
-from apps.checks.redirects import RedirectChain, follow_url, follow_urls
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.detection.verification.models import SampleProblem, VerificationSample
-from apps.detection.verification.window import Window
+from apps.health import http, served_version
+from apps.health.models import SampleProblem, VerificationSample
+from apps.health.redirects import RedirectChain, follow_url, follow_urls
+from apps.health.window import Window
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError

@@ -6,11 +6,11 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from apps.checks import http
-from apps.checks.redirects import RedirectChain, follow_url
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.versions import is_same_version
+from apps.health import http
+from apps.health.redirects import RedirectChain, follow_url
 from rollback_portal.sdk.http_client import Response
 
 SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"

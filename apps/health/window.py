@@ -36,7 +36,9 @@ class Interval:
 
 @dataclass(frozen=True)
 class Window(Interval):
-    """The period for which a release is observed."""
+    """The period for which a release is observed. `end` includes the `extension`."""
+
+    extension: timedelta = timedelta(0)
 
     @property
     def length(self) -> timedelta:

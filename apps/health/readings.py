@@ -13,11 +13,10 @@ from django.db import connection
 from django.db.models import Count, OuterRef, Q, Subquery, Sum
 from django.utils import timezone
 
-from apps.checks.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
-from apps.checks.models import ProbeRound
 from apps.deployments.models import Environment
-from apps.incidents.health import ERROR_RATE, Measurement, format_percent
-from apps.incidents.models import Incident
+from apps.health.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
+from apps.health.models import ProbeRound
+from apps.health.status import ERROR_RATE, Measurement, format_percent
 
 MAX_CHART_POINTS = 240
 SPARKLINE_SPAN = timedelta(minutes=30)
@@ -191,9 +190,7 @@ def _is_stale(environment: Environment, measured_at: datetime, now: datetime) ->
     return measured_at > latest_plausible_time
 
 
-def get_chart_metrics(
-    environment: Environment, before: datetime | None = None, now: datetime | None = None
-) -> Readings:
+def get_readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:
     """Return the current error rate and latency, and their medians over an earlier baseline period. Two queries.
 
     The baseline ends at `before`, such as when a suspect release went live, or else just before the latest probe.
@@ -238,11 +235,6 @@ def list_latest_rounds(environments: Collection[Environment]) -> list[ProbeRound
     latest = ProbeRound.objects.filter(environment=OuterRef("pk")).order_by("-at").values("pk")[:1]
     round_ids = Environment.objects.filter(pk__in=probed_ids).values(round_id=Subquery(latest))
     return list(ProbeRound.objects.filter(pk__in=round_ids))
-
-
-def get_current_readings(incident: Incident, now: datetime | None = None) -> Readings:
-    """Return only the current readings, for callers that draw no chart. Two queries."""
-    return get_chart_metrics(incident.environment, None, now)
 
 
 def exceeds_threshold(readings: Readings, threshold: float) -> bool:

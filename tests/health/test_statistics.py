@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from apps.detection.verification import statistics
-from apps.detection.verification.statistics import ErrorCounts, Outcome, compare_errors, compare_series
+from apps.health import statistics
+from apps.health.statistics import ErrorCounts, Outcome, compare_errors, compare_series
 
 BASELINE_MS = [100 + index % 7 for index in range(360)]
 

@@ -14,7 +14,7 @@ from enum import Enum, auto
 from http import HTTPStatus
 from urllib.parse import quote, urldefrag, urljoin, urlsplit
 
-from apps.checks import http
+from apps.health import http
 from apps.providers.runners.probe_route import ProbeRoute, is_loopback
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import sanitise_text

@@ -9,17 +9,16 @@ from datetime import datetime, timedelta
 
 from django.db.models import QuerySet
 
-from apps.checks.models import ProbeRound
-from apps.checks.served_version import matches_deployment
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment
 from apps.deployments.targets.eligibility import get_eligibility
 from apps.deployments.verification import VerificationState
-from apps.detection.verification import statistics
 from apps.detection.verification.assessment import count_errors
-from apps.detection.verification.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.detection.verification.source_changes import find_last_change
-from apps.detection.verification.statistics import compute_known_median
+from apps.health import statistics
+from apps.health.models import PUBLIC_URL_SOURCE, ProbeRound, ReleaseObservation, VerificationSample
+from apps.health.served_version import matches_deployment
+from apps.health.source_changes import find_last_change
+from apps.health.statistics import compute_known_median
 
 PROBE_HISTORY = timedelta(hours=1)
 MAX_ROLLOUT_DURATION = timedelta(minutes=10)  # a release built this recently may have served before it was seen live

@@ -1,0 +1,169 @@
+"""Stored samples: the rounds of synthetic checks, and the observations of live releases."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import TypedDict
+
+from django.db import models
+from django.db.models import F, Q
+
+from apps.deployments import verification
+from apps.deployments.verification import VerificationState
+from apps.health.window import Window
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+
+PUBLIC_URL_SOURCE = verification.PUBLIC_URL_SOURCE
+HOST_SOURCE = "host"
+MAX_DETAIL_LENGTH = 300
+MAX_PATH_LENGTH = 300
+EMPTY_OBJECT = models.Value({}, models.JSONField())
+
+
+class StoredPathResult(TypedDict):
+    """An entry of `ProbeRound.paths`. The keys are fields of `VerificationSample`."""
+
+    requests: int
+    failures: int
+    latency_ms: float | None
+    page: str
+
+
+class StoredProcess(TypedDict):
+    """A container, pod or other process of a release, as its host reports it. `restarts` is a running total."""
+
+    restarts: int
+    is_crashing: bool
+
+
+class ProbeRound(OrganisationRow):
+    """One round of synthetic checks: the requests that count, their failures, the highest latency and the version.
+
+    `paths` has a `StoredPathResult` for each path that was measured. `live_since` identifies the release that was live.
+    Both are empty in the rounds of earlier versions, whose latency does not include redirects.
+    """
+
+    environment = TenantForeignKey("deployments.Environment", related_name="probe_rounds", on_delete=models.CASCADE)
+    at = models.DateTimeField()
+    requests = models.PositiveIntegerField()
+    failures = models.PositiveIntegerField()
+    slowest_ms = models.PositiveIntegerField(null=True)
+    version = models.CharField(max_length=100, blank=True)
+    detail = models.CharField(max_length=MAX_DETAIL_LENGTH, blank=True)
+    paths = models.JSONField(default=dict, db_default=EMPTY_OBJECT)
+    live_since = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "checks_proberound"
+        indexes = [models.Index(fields=["environment", "-at"], name="probe_rounds_newest_first")]
+
+    @property
+    def problem(self) -> str:
+        """Why the round measured nothing or had a failure, or ""."""
+        if not self.requests:
+            return f"Health is unknown. {self.detail}"
+        return f"The last synthetic check failed: {self.detail}" if self.failures else ""
+
+    @property
+    def failure_percent(self) -> float:
+        """The error rate of this round, 0 to 100."""
+        return 100.0 * self.failures / self.requests if self.requests else 0.0
+
+
+class ReleaseObservation(OrganisationRow):
+    """One attempt to verify a deployment while it is live.
+
+    `started_at` and `ends_at` are the window; they are null while the observation waits for it to start.
+    `next_check_at` and `next_metrics_at` are due times, which a worker claims by moving them to its lease expiry.
+    `prior_traffic` has a `PriorTraffic` for each connection role, once that has been read.
+    """
+
+    live_period = TenantForeignKey("deployments.LivePeriod", related_name="observations", on_delete=models.CASCADE)
+    state = models.CharField(max_length=12, default=VerificationState.PENDING.value)
+    reason = models.TextField(blank=True)
+    created_at = models.DateTimeField()
+    started_at = models.DateTimeField(null=True)
+    ends_at = models.DateTimeField(null=True)
+    extension_seconds = models.PositiveIntegerField(default=0, db_default=0)  # included in `ends_at`
+    finished_at = models.DateTimeField(null=True)
+    attempt = models.PositiveIntegerField(default=0, db_default=0)  # the deployment's `verification_attempt`
+    public_url = models.URLField(max_length=500, blank=True)  # when the window started
+    baseline_version = models.CharField(max_length=100, blank=True)  # the release that the baseline samples are from
+    previous_was_failing = models.BooleanField(null=True)  # null: nothing is known about the previous release
+    prior_traffic = models.JSONField(default=dict, db_default=EMPTY_OBJECT)
+    next_check_at = models.DateTimeField(null=True)
+    next_metrics_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "detection_releaseobservation"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["live_period"], condition=Q(finished_at=None), name="one_open_observation_per_live_period"
+            ),
+            models.CheckConstraint(
+                condition=Q(state="pending", finished_at=None)
+                | Q(state__in=["verified", "failed", "inconclusive"], finished_at__isnull=False),
+                name="finished_observation_has_a_verdict",
+            ),
+        ]
+
+    @property
+    def window(self) -> Window | None:
+        if self.started_at is None or self.ends_at is None:
+            return None
+        return Window(self.started_at, self.ends_at, timedelta(seconds=self.extension_seconds))
+
+
+class SampleProblem(models.TextChoices):
+    """Why a sample is not a complete measurement of the release."""
+
+    NONE = ""
+    NO_DATA = "no_data"
+    SOURCE_ERROR = "source_error"  # the portal could not ask, or the provider returned an error
+    OTHER_VERSION = "other_version"
+    INCOMPLETE = "incomplete"  # the source lost data, so its figures can fail a release but not pass it
+    TOO_EARLY = "too_early"  # the reading includes time before the window, or its warm-up
+
+
+class VerificationSample(OrganisationRow):
+    """One measurement of the observed release or, if `is_baseline`, of an earlier one.
+
+    `source` is "url", "host" or the role of a connection.
+
+    - The public URL has one sample for each `path`. `page` is where its redirects led, and `latency_ms` is the median
+      time of the whole chain. Earlier versions stored no path, and did not time redirects.
+    - A connection's sample covers the `span_seconds` before `measured_at`, and can overlap the previous one. `requests`
+      are those that the source observed, `requests_per_minute` is its estimate of all, and `latency_ms` is the p95.
+    - The host's sample has `processes`, by name, and any fault in `detail`.
+    """
+
+    observation = TenantForeignKey(ReleaseObservation, related_name="samples", on_delete=models.CASCADE)
+    source = models.CharField(max_length=20, default=PUBLIC_URL_SOURCE)
+    path = models.CharField(max_length=MAX_PATH_LENGTH, blank=True, default="", db_default="")
+    page = models.CharField(max_length=MAX_PATH_LENGTH, blank=True, default="", db_default="")
+    is_baseline = models.BooleanField(default=False)
+    measured_at = models.DateTimeField()
+    span_seconds = models.PositiveIntegerField(default=0)
+    delay_seconds = models.PositiveIntegerField(default=0, db_default=0)  # how late the source's data can be
+    requests = models.PositiveBigIntegerField(default=0)
+    failures = models.PositiveBigIntegerField(default=0)
+    client_errors = models.PositiveIntegerField(default=0)  # the failures with a 4xx status
+    unavailable = models.PositiveIntegerField(default=0, db_default=0)  # those with no response, or 502 to 504
+    requests_per_minute = models.FloatField(null=True)
+    latency_ms = models.FloatField(null=True)
+    error_events_per_minute = models.FloatField(null=True)
+    processes = models.JSONField(default=dict, db_default=EMPTY_OBJECT)  # of `StoredProcess`
+    problem = models.CharField(max_length=20, blank=True)  # a SampleProblem
+    detail = models.CharField(max_length=MAX_DETAIL_LENGTH, blank=True)  # describes the problem, or the first failure
+
+    class Meta:
+        db_table = "detection_verificationsample"
+        constraints = [
+            models.CheckConstraint(condition=Q(failures__lte=F("requests")), name="sample_failures_within_requests")
+        ]
+        indexes = [models.Index(fields=["measured_at"], name="verification_samples_by_age")]
+
+    @property
+    def started_at(self) -> datetime:
+        """The start of the time that the sample covers."""
+        return self.measured_at - timedelta(seconds=self.span_seconds)
