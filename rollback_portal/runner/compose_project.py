@@ -28,6 +28,8 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
+STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
+ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 MAX_ERROR_LINE_LENGTH = 300
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
@@ -58,10 +60,13 @@ class ProjectSettings:
 class Container:
     """A service's container. `problem` completes "<service> …" and is empty if the container is healthy."""
 
+    number: str  # among the service's replicas
     image_id: str
     image_name: str
     created_at: str
     problem: str
+    restarts: int
+    is_crashing: bool
     has_health_check: bool
     config_files: tuple[str, ...]
     environment: Mapping[str, str]
@@ -291,7 +296,7 @@ def describe_failure(command: str, result: JobResult) -> str:
 
 def _is_setup_job(name: str, service: Mapping[str, Any]) -> bool:
     """Recognise a job such as `migrate` by its name. Its container looks like that of a service that was stopped."""
-    keeps_running = service.get("restart") in ("always", "unless-stopped") or bool(service.get("ports"))
+    keeps_running = service.get("restart") in ALWAYS_RESTART_POLICIES or bool(service.get("ports"))
     return bool(SETUP_JOB_PATTERN.fullmatch(name)) and not keeps_running
 
 
@@ -303,14 +308,31 @@ def _parse_container(details: Mapping[str, Any]) -> Container:
         name, _, value = assignment.partition("=")
         environment[name] = value
     return Container(
+        number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
         image_id=details["Image"],
         image_name=config["Image"],
         created_at=_parse_time(details["Created"]).isoformat(),
         problem=_find_container_problem(details),
+        restarts=details["RestartCount"],
+        is_crashing=_is_crashing(details),
         has_health_check=bool(details["State"].get("Health")),
         config_files=tuple(path for path in config_files_label.split(",") if path),
         environment=environment,
     )
+
+
+def _is_crashing(details: Mapping[str, Any]) -> bool:
+    """Return whether an inspected container is waiting to restart, or has failed rather than been stopped."""
+    state = details["State"]
+    if state["Status"] not in ("exited", "created"):
+        return bool(state["Status"] == "restarting")
+    has_failed_to_start = bool(state["Error"])
+    if has_failed_to_start:
+        return True
+    # Docker would have restarted it after a crash, so someone stopped it.
+    if details["HostConfig"]["RestartPolicy"]["Name"] in ALWAYS_RESTART_POLICIES:
+        return False
+    return bool(state["OOMKilled"]) or state["ExitCode"] not in STOP_EXIT_CODES
 
 
 def _find_container_problem(details: Mapping[str, Any]) -> str:

@@ -50,6 +50,19 @@ class ProjectState:
         unique_problems = dict.fromkeys(problems)
         return " ".join(unique_problems)
 
+    def serialise_processes(self) -> list[dict[str, object]]:
+        """Describe the containers that have restarted or are crashing, for the portal."""
+        return [
+            {
+                "name": f"{service}-{container.number}",
+                "restarts": container.restarts,
+                "is_crashing": container.is_crashing,
+            }
+            for service, containers in self.containers.items()
+            for container in containers
+            if container.restarts or container.is_crashing
+        ]
+
     def get_image_ids(self, service: str) -> set[str]:
         """Return the images of a service's containers."""
         return {container.image_id for container in self.containers[service]}

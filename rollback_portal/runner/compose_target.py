@@ -111,6 +111,7 @@ class ComposeTarget:
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
             "releases": [_serialise_release(release, local_images) for release in releases],
             "hold": hold_report,
+            "processes": state.serialise_processes() if current else None,
         }
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 

@@ -12,9 +12,10 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.api.schemas import LiveRelease
 from apps.deployments.production.host import HostReport
 from apps.deployments.production.live_release import SOURCE_RUN, set_live
-from apps.deployments.production.live_sync import apply_host_report
+from apps.deployments.production.live_sync import apply_host_report, is_report_unchanged
 from apps.deployments.targets import hosted_releases
 from apps.providers.registry import get_provider
+from apps.timeline.models import Event
 from rollback_portal.sdk.shared import runner_jobs
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario, scenario
@@ -24,14 +25,14 @@ __all__ = ["scenario"]
 PROBLEM = "Service web is unhealthy."
 
 
-def build_report(monkeypatch: pytest.MonkeyPatch, current: str, problem: str) -> HostReport:
+def build_report(monkeypatch: pytest.MonkeyPatch, current: str, problem: str, **data: object) -> HostReport:
     """Return the report of the Compose provider for a runner's response."""
     releases = [{"reference": current, "available": True}] if current else []
     releases += [
         {"reference": "old", "available": True},
         {"reference": "faulty", "available": True, "never_healthy": True},
     ]
-    status = {"current": current, "detail": "", "problem": problem, "releases": releases}
+    status = {"current": current, "detail": "", "problem": problem, "releases": releases, **data}
     monkeypatch.setattr(runner_jobs, "read_from_runner", lambda *_: status)
     monkeypatch.setattr(runner_jobs, "get_runner", Mock())
     monkeypatch.setattr(runner_jobs.get_runner().get_status(), "name", "web-1")
@@ -57,6 +58,23 @@ def test_problem_does_not_carry_over_to_the_next_release(scenario: Scenario, mon
     assert (environment.live_problem, environment.live.good) == (PROBLEM, None)
     set_live(environment, scenario.good, since=timezone.now(), source=SOURCE_RUN)
     assert environment.live_problem == ""
+
+
+def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
+    reference = scenario.bad.reference
+    environment = apply_host_report(scenario.environment, build_report(monkeypatch, reference, ""))
+    assert "processes" not in environment.host_report, "an older runner reports none"
+    event_count, environment.open_pins = Event.objects.count(), []
+
+    for restarts in (0, 1, 2):
+        worker = {"restarts": restarts, "is_crashing": False}
+        report = build_report(monkeypatch, reference, "", processes=[{"name": "worker-1", **worker}])
+        assert not is_report_unchanged(environment, report)
+        environment = apply_host_report(environment, report)
+        environment.open_pins = []
+        assert environment.host_report["processes"] == ({"worker-1": worker} if restarts else {})
+        assert is_report_unchanged(environment, report)
+    assert Event.objects.count() == event_count
 
 
 def test_faulty_release_is_not_imported_as_good(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -20,7 +20,6 @@ from apps.deployments.production import poll_schedule
 from apps.deployments.production.host import POLL_INTERVAL, HostReport, fetch_host_report, fetch_live_report
 from apps.deployments.production.live_sync import (
     apply_host_report,
-    get_served_reference,
     is_report_unchanged,
     refresh_host_timestamps,
 )
@@ -136,7 +135,7 @@ def _has_unknown_release(environment: Environment, report: HostReport) -> bool:
         return False
     rollout_target = report.live.moving_to
     rollback_target = get_pending_pin_reference(report)  # set while the provider is switching traffic back
-    references = {get_served_reference(report.live), rollout_target, rollback_target}  # the provider's deployment IDs
+    references = {report.live.served_reference, rollout_target, rollback_target}  # the provider's deployment IDs
     references.discard("")  # there may be no rollout or rollback in progress
     # Once the provider has confirmed a deployment, its details are stored.
     confirmed_count = environment.deployments.filter(reference__in=references, confirmed=True).count()

@@ -39,11 +39,13 @@ from apps.deployments.production.release_changes import (
 )
 from apps.deployments.versions import SHORT_COMMIT_LENGTH, is_same_version, list_spellings
 from apps.timeline.audit_log import SYSTEM, record_event
-from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProcessStatus
+from rollback_portal.sdk.outcomes import sanitise_text
 
 MIN_OBSERVATION_INTERVAL = timedelta(seconds=5)  # a faster repeat is not a second observation
 MAX_HOST_REPORT_AGE = timedelta(minutes=2)  # a host report this recent overrides all other sources
 MAX_CLOCK_SKEW = timedelta(seconds=30)  # more than well-maintained clocks drift apart
+MAX_STORED_PROCESSES = 50
 UNCONFIRMED_SWITCH_REASON = (
     "The switch did not complete, so the previous release may still be serving. Retry the step, mark it as done or "
     "start a new run."
@@ -140,7 +142,7 @@ def _read_rollout(environment: Environment, report: HostReport, reported_live: L
         return get_or_create_release(environment, reference, report.deployments.get(reference), report.fetched_at)
 
     incoming = resolve(reported_live.moving_to) if reported_live.moving_to else None
-    reference = get_served_reference(reported_live)
+    reference = reported_live.served_reference
     if not reference:
         return Rollout(serving=None, desired=incoming, stuck_reason=reported_live.stuck_reason)
     release = resolve(reference)
@@ -400,17 +402,6 @@ def _resolve_reported_version(environment: Environment, version: str, observed_a
     return matches[0] if len(matches) == 1 else None
 
 
-def get_served_reference(live: LiveRelease) -> str:
-    """Return the provider's ID of the incoming release if it has some traffic, or else that of the live release."""
-    percent_by_reference = live.shares
-    others_with_traffic = [
-        reference for reference, percent in percent_by_reference.items() if percent > 0 and reference != live.reference
-    ]
-    if live.reference and len(others_with_traffic) == 1:  # with several, it is unclear which one is being rolled out
-        return others_with_traffic[0]
-    return live.reference
-
-
 def matches_version(deployment: Deployment, reported_version: str) -> bool:
     """Return True if a string reported by a public URL is this deployment's reference, version or commit."""
     is_commit = len(reported_version) >= SHORT_COMMIT_LENGTH and deployment.commit.startswith(reported_version)
@@ -468,4 +459,16 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
     }
     set_fields = {key: value for key, value in stored_if_set.items() if value}
+    if live.processes is not None:  # even if empty, which means that all are stable
+        set_fields["processes"] = _serialize_processes(live.processes)
     return {**always_stored, **set_fields}
+
+
+def _serialize_processes(processes: Sequence[ProcessStatus]) -> dict[str, object]:
+    """Return the processes that have restarted or are crashing, by name. If there are too many, keep the worst."""
+    unstable = [process for process in processes if not process.is_stable]
+    unstable.sort(key=lambda process: (not process.is_crashing, -process.restarts, process.name))
+    return {
+        sanitise_text(process.name): {"restarts": process.restarts, "is_crashing": process.is_crashing}
+        for process in unstable[:MAX_STORED_PROCESSES]
+    }

@@ -75,6 +75,25 @@ class HostedDeployments:
 
 
 @dataclass(frozen=True)
+class ProcessStatus:
+    """A long-running process of a release, such as a container or a dyno.
+
+    - `name`: short, safe to show, and the same after a restart.
+    - `restarts`: the host's running total for this process, or 0 if it has no counter.
+    - `is_crashing`: the host reports a crash loop, or the process has crashed and is not running now.
+    """
+
+    name: str
+    restarts: int = 0
+    is_crashing: bool = False
+
+    @property
+    def is_stable(self) -> bool:
+        """Whether it has never restarted and is not crashing."""
+        return not self.restarts and not self.is_crashing
+
+
+@dataclass(frozen=True)
 class LiveRelease:
     """The deployment that production serves. `reference` is empty if it is unknown or the domains differ.
 
@@ -88,6 +107,9 @@ class LiveRelease:
     `problem` says why the live release cannot be relied on, such as a stopped container. Empty does not mean healthy.
     With `is_unconfirmed`, the problem is that a switch to `reference` did not finish, so the release that it was to
     replace may still be serving.
+
+    `processes` are those of `served_reference`, including workers, or None if the host does not report them.
+    Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -103,6 +125,14 @@ class LiveRelease:
     deployments: tuple[HostedDeployment, ...] = ()
     problem: str = ""
     is_unconfirmed: bool = False
+    processes: tuple[ProcessStatus, ...] | None = None
+
+    @property
+    def served_reference(self) -> str:
+        """The incoming release if it has some traffic, or else `reference`."""
+        others = [other for other, percent in self.shares.items() if percent > 0 and other != self.reference]
+        # With several, it is unclear which one is being rolled out.
+        return others[0] if self.reference and len(others) == 1 else self.reference
 
 
 @dataclass(frozen=True)

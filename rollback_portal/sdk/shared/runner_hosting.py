@@ -10,7 +10,13 @@ from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.capabilities.hosting import (
+    HostedDeployment,
+    HostedDeployments,
+    LiveRelease,
+    ProcessStatus,
+    ProductionPin,
+)
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -73,6 +79,7 @@ class TargetStatus:
     pin: ProductionPin | None = None
     blocked_release: str = ""
     pending_release: str = ""
+    processes: tuple[ProcessStatus, ...] | None = None
 
     @property
     def summary(self) -> str:
@@ -229,6 +236,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             deployments=status.deployments,
             problem=status.problem,
             moving_to=status.pending_release,
+            processes=status.processes,
         )
         return live, status.pin
 
@@ -248,11 +256,13 @@ class RunnerHostingProvider(BaseHostingProvider):
         data = self._read(access, "status")
         try:
             deployments = tuple(_parse_release(release) for release in data["releases"][:MAX_RELEASES])
+            processes = data.get("processes")  # only Compose targets report them, and not on older runners
             status = TargetStatus(
                 current=sanitise_text(data["current"]),
                 detail=str(data["detail"]),
                 problem=str(data.get("problem") or ""),
                 deployments=deployments,
+                processes=None if processes is None else tuple(map(_parse_process, processes)),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -264,7 +274,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             pinned_release = pending_release or status.current
             pin = ProductionPin(pinned_release, parse_timestamp(pin_data["since"]), str(pin_data["reason"]))
             return replace(status, pin=pin, blocked_release=blocked_release, pending_release=pending_release)
-        except (KeyError, TypeError, AttributeError):
+        except (KeyError, TypeError, ValueError, AttributeError):
             raise InvalidResponseError("The runner returned an invalid list of releases.") from None
 
 
@@ -291,6 +301,10 @@ def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
         needs_download=bool(release.get("needs_download")),
         images=tuple(ContainerImage(str(name)) for name in image_names),
     )
+
+
+def _parse_process(process: Mapping[str, Any]) -> ProcessStatus:
+    return ProcessStatus(sanitise_text(process["name"]), int(process["restarts"]), bool(process["is_crashing"]))
 
 
 def _classify_exit(result: JobResult) -> Outcome:

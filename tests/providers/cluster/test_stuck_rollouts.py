@@ -139,6 +139,24 @@ def test_crash_looping_statefulset_of_a_helm_release_is_rolled_back(
     assert_rolled_back(scenario, run, good, stuck)
 
 
+def test_helm_release_whose_worker_crashes_goes_live(scenario: Scenario, helm_shop: Shop, serve: Serve) -> None:
+    shop, templates = helm_shop, Path(helm_shop.chart, "templates")
+    good = connect(scenario, shop, serve)
+    assert poll(scenario).host_report["processes"] == {}
+    worker = (templates / "web.yaml").read_text().replace(": web", ": worker").replace("{{ .Values.tag }}", "2.32.0")
+    (templates / "worker.yaml").write_text(worker)
+    with pytest.raises(AssertionError, match="UPGRADE FAILED"):
+        run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1", "--wait", "--timeout=2s")
+
+    eventually(lambda: poll(scenario).host_report.get("processes"), within=30, description="the crashing worker")
+    environment = poll(scenario)
+    assert (environment.live.version, environment.desired) == ("2.31.1", None)
+    assert [name.rpartition("/")[2] for name in environment.host_report["processes"]] == ["worker"]
+
+    run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK, target=good)))
+    assert (run.state, poll(scenario).live) == ("succeeded", good)
+
+
 def test_aborted_argo_rollout_is_rolled_back(scenario: Scenario, shop: Shop, serve: Serve, rollouts: None) -> None:
     argo = FakeRolloutController(shop)
     good = connect(scenario, shop, serve)

@@ -183,6 +183,27 @@ def test_release_that_reached_one_member_is_suspected_and_rolled_back(
     assert_next_apply_succeeds(shop)
 
 
+def test_release_whose_worker_crashes_from_the_start_goes_live(scenario: Scenario, shop: Shop, serve: Serve) -> None:
+    select(shop, SELECTOR)
+    deploy(shop, f"{APP}:1.0.0")
+    good = connect(scenario, shop, serve)
+    assert poll(scenario).host_report["processes"] == {}
+    shop.kubelet.broken[f"{APP}-worker:1.3.0"] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
+    deploy(shop, f"{APP}:1.3.0", ("web", "report"))
+    deploy(shop, f"{APP}-worker:1.3.0", ("worker",), wait=False)
+
+    eventually(lambda: poll(scenario).host_report.get("processes"), within=30, description="the crashing worker")
+    environment = poll(scenario)
+    assert (environment.live.version, environment.desired) == ("1.3.0", None)
+    ((name, process),) = environment.host_report["processes"].items()
+    assert name.endswith("/worker")
+    assert process["is_crashing"]
+
+    assert_succeeds(scenario, scenario.approve(propose(scenario, good)))
+    environment = poll(scenario)
+    assert (environment.live, environment.host_report["processes"]) == (good, {})
+
+
 def test_moved_tag_is_pinned_on_every_member_and_recreation_inherits_nothing(
     scenario: Scenario, shop: Shop, serve: Serve
 ) -> None:

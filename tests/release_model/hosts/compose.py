@@ -148,6 +148,7 @@ class Compose(OwnServer):
             "Image": container.image_id,
             "Created": container.created_at,
             "Config": {"Image": container.image_name, "Labels": {"com.docker.compose.service": service}},
+            "RestartCount": 0,
             "State": {"Status": "running", "Health": {"Status": "healthy"}},
         }
 

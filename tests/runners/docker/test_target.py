@@ -11,6 +11,7 @@ import pytest
 from rollback_portal.runner.compose_target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
 from rollback_portal.runner.targets import JobRejectedError
+from tests.instance.watching import eventually
 from tests.runners.docker.host import TeamProject, build_job, build_service
 from tests.runners.support.target import registry
 
@@ -232,6 +233,20 @@ def test_failed_health_check_reports_what_runs_and_is_never_healthy(project):
     assert client.switch_to("2.0")["hold"] is None
     assert set(read_files(project)) == {"compose.yaml", ".env"}
     project.docker("compose", "stop")
-    assert client.fetch_status()["problem"]
+    status = client.fetch_status()
+    assert (bool(status["problem"]), status["processes"]) == (True, []), "a stopped container has not crashed"
     project.docker("compose", "down")
-    assert client.fetch_status()["current"] == ""
+    status = client.fetch_status()
+    assert (status["current"], status["processes"]) == ("", None)
+
+    crashing = build_job("shop:2.0") | {"entrypoint": ["/busybox", "false"]}
+    project.write_services(
+        worker=crashing | {"restart": "unless-stopped"}, mailer=crashing, seed=build_job("shop:2.0"), redis=crashing
+    )
+    project.docker("compose", "up", "--detach")
+
+    def list_crashes():
+        processes = client.fetch_status()["processes"]
+        return {process["name"]: bool(process["restarts"]) for process in processes if process["is_crashing"]}
+
+    eventually(lambda: list_crashes() == {"worker-1": True, "mailer-1": False}, within=30)

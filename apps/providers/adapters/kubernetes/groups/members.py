@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -12,7 +12,7 @@ from apps.providers.adapters.kubernetes import client
 from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.groups import spec as group_spec
 from apps.providers.adapters.kubernetes.groups.spec import CRON_JOB, MAX_MEMBERS, GroupSpec
-from apps.providers.adapters.kubernetes.workloads import images, revisions
+from apps.providers.adapters.kubernetes.workloads import digests, images, revisions
 from apps.providers.adapters.kubernetes.workloads.resources import (
     DEPLOYMENT,
     ROLLOUT,
@@ -67,6 +67,11 @@ class Member:
     def current(self) -> Revision | None:
         """The revision in the spec. It is None for a CronJob, and briefly after a change."""
         return revisions.find_current(self.workload, self.history)
+
+    @cached_property
+    def pods(self) -> Sequence[Mapping[str, object]]:
+        """The pods of all revisions. There are none for a CronJob, or if they cannot be listed."""
+        return [] if self.is_cron_job else digests.list_pods_if_readable(self.access, self.workload)
 
     @property
     def fingerprint(self) -> str:

@@ -11,7 +11,7 @@ from apps.providers.adapters.kubernetes.groups import cron_jobs
 from apps.providers.adapters.kubernetes.groups import matching as group_matching
 from apps.providers.adapters.kubernetes.groups import members as group_members
 from apps.providers.adapters.kubernetes.groups.members import Member
-from apps.providers.adapters.kubernetes.workloads import digests, images, releases, revisions
+from apps.providers.adapters.kubernetes.workloads import images, processes, releases, revisions
 from apps.providers.adapters.kubernetes.workloads.revisions import Revision
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -35,7 +35,8 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
 def live(access: ConnectionConfig) -> LiveRelease:
     """Return the live release of a group of workloads: that of its first (primary) one. Raises ProviderError.
 
-    If another workload runs a different version, the release is reported as an unfinished rollout.
+    If another workload runs a different version, the release is reported as an unfinished rollout, unless that is
+    because the workload crashes on this release.
     """
     primary, *others = group_members.fetch_members(access)
     report = releases.live(primary.access)
@@ -52,10 +53,42 @@ def live(access: ConnectionConfig) -> LiveRelease:
     for member in others:
         if deviation := _find_deviation(primary, expected_release, expected_digest, member):
             deviations.append(deviation)
-    if deviations:
+    if report.moving_to:
+        is_mixed = bool(deviations)
+    else:
+        is_mixed = not all(_is_caused_by_crash(primary, expected_release, deviation) for deviation in deviations)
+    if is_mixed:
         return _report_mixed_versions(report, primary, expected_release, deviations)
+
+    report = _add_member_processes(report, primary, others)
+    if deviations:
+        return replace(report, problem=" ".join(f"{deviation.description}." for deviation in deviations))
     names = ", ".join(str(member) for member in others)
     return replace(report, source=f"{report.source}, with no version mismatch in {names}")
+
+
+def _is_caused_by_crash(primary: Member, release: Revision, deviation: Deviation) -> bool:
+    """Return True if a member is set to `release`, but keeps an earlier release's pods because the new ones crash.
+
+    That rollout never finishes. The primary serves the release nevertheless, so it must be observed as live.
+    """
+    member = deviation.member
+    if deviation.release is None or not group_matching.is_same_release(primary, release, member):
+        return False
+    return bool(processes.list_unstable(revisions.filter_pods(member.pods, member.current)))
+
+
+def _add_member_processes(report: LiveRelease, primary: Member, others: Sequence[Member]) -> LiveRelease:
+    """Add the processes of the members that are released with the primary, once its rollout has finished."""
+    if report.processes is None or report.moving_to:
+        return report
+    member_processes = [
+        process
+        for member in others
+        if group_matching.follows_primary(primary, member)
+        for process in processes.list_unstable(revisions.filter_pods(member.pods, member.current))
+    ]
+    return replace(report, processes=(*report.processes, *member_processes))
 
 
 def _report_mixed_versions(
@@ -77,6 +110,7 @@ def _report_mixed_versions(
             moving_to=desired.reference,
             source=source,
             stuck_reason=stuck_reason,
+            processes=None,  # they belong to `desired`
         )
 
     # The other workloads match none of the primary's releases, so report a rollout to a placeholder for their state.
@@ -173,7 +207,7 @@ def _find_digest_deviation(member: Member, digest: str) -> Deviation | None:
     if not digest or member.is_cron_job:
         return None
     running: set[str] = set()
-    for pod in digests.list_pods_if_readable(member.access, member.workload):
+    for pod in member.pods:
         if revisions.is_ready(pod):
             running.update(images.list_pod_digests(pod, member.get_image()))
     unexpected = sorted(pod_digest for pod_digest in running if pod_digest and pod_digest != digest)

@@ -27,6 +27,7 @@ from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.image_names import split_image
 from rollback_portal.sdk.outcomes import dig
 
 METADATA_ONLY_HEADERS = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
@@ -53,6 +54,7 @@ class HelmRevision:
     chart: str
     installed_at: datetime | None
     pulled_images: tuple[ContainerImage, ...] = ()  # of all its objects
+    companions: tuple[WorkloadRef, ...] = ()  # the other workloads that are released with the main one, such as workers
 
 
 def list_revisions(access: ConnectionConfig, ref: WorkloadRef) -> list[HelmRevision]:
@@ -164,6 +166,7 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
         workload_version = images.get_version(template, name)
         workload_reference = f"{manifests.get_kind(main_workload).lower()}/{name}"
     pod_templates = map(_get_pod_template, resources)
+    companions = [other for other in workloads if other is not main_workload and _is_released_with(other, main_image)]
 
     return HelmRevision(
         number=int(record["version"]),
@@ -177,7 +180,15 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
         installed_at=parse_timestamp(str(dig(record, "info", "first_deployed"))),
         # A stored record does not say which image is running now.
         pulled_images=images.list_pulled_images(pod_templates, main_image, current_image=""),
+        companions=tuple(manifests.get_workload_refs(companions, ref)),
     )
+
+
+def _is_released_with(workload: manifests.Resource, main_image: str) -> bool:
+    """Return True if a workload shares the main image's repository or tag, unlike a cache or a database."""
+    image = images.get_main_image(dig(workload, "spec", "template"), manifests.get_name(workload))
+    shares_version = images.get_tag(image) == images.get_tag(main_image) and not images.has_moving_tag(image)
+    return shares_version or split_image(image).repository == split_image(main_image).repository
 
 
 def _get_pod_template(resource: manifests.Resource) -> object:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -10,12 +11,27 @@ from apps.providers.adapters.kubernetes.gitops import lookup
 from apps.providers.adapters.kubernetes.helm import manifests
 from apps.providers.adapters.kubernetes.helm import records as helm_records
 from apps.providers.adapters.kubernetes.helm.records import DEPLOYED, FAILED, HelmRevision
-from apps.providers.adapters.kubernetes.workloads import digests, images, releases, resources, revisions, rollout
+from apps.providers.adapters.kubernetes.workloads import (
+    digests,
+    images,
+    processes,
+    releases,
+    resources,
+    revisions,
+    rollout,
+)
 from apps.providers.adapters.kubernetes.workloads.resources import WorkloadRef, get_workload_ref
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.capabilities.hosting import (
+    HostedDeployment,
+    HostedDeployments,
+    LiveRelease,
+    ProcessStatus,
+    ProductionPin,
+)
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import (
     ConnectionConfig,
+    ProviderError,
 )
 
 
@@ -60,12 +76,44 @@ def live(access: ConnectionConfig) -> LiveRelease:
     workload = fetch_main_workload(access, ref, deployed_revision)
     live_release = _find_live_release(access, history, deployed_revision, workload)
     live_revision = next((revision for revision in history if str(revision.number) == live_release.reference), None)
+    if live_revision is None or workload is None:
+        return replace(live_release, deployments=hosted_deployments)
+
+    pods = digests.list_pods_if_readable(access, workload)
+    is_spec_live = live_release.moving_to in ("", live_release.reference)
+    if pods and is_spec_live:
+        unstable = _list_unstable(access, workload, pods) + _list_unstable_companions(access, live_revision)
+        live_release = replace(live_release, processes=unstable)
     # Read the digest only after the rollout: until then, ready pods may be older ones with the same image reference.
-    if live_revision and workload and rollout.get_progress(workload).is_complete:
-        pods = digests.list_pods_if_readable(access, workload)
+    is_rolled_out = rollout.get_progress(workload).is_complete
+    if is_rolled_out:
         digest = digests.get_serving_digest(pods, live_revision.image)
         hosted_deployments = _with_digest(hosted_deployments, live_release.reference, digest)
+    if is_rolled_out and live_release.processes and live_release.moving_to:
+        # `helm upgrade --wait` never succeeds while a worker crashes. The release serves, so it must be observed.
+        problem = live_release.stuck_reason or "Helm is still waiting for the release's pods."
+        live_release = replace(live_release, moving_to="", stuck_reason="", problem=problem)
     return replace(live_release, deployments=hosted_deployments)
+
+
+def _list_unstable(
+    access: ConnectionConfig, workload: resources.Workload, pods: Sequence[Mapping[str, object]]
+) -> tuple[ProcessStatus, ...]:
+    """Return the unstable processes of the revision in the workload's spec. Raises ProviderError."""
+    if not processes.list_unstable(pods):
+        return ()  # the usual case, which needs no further request
+    current = revisions.find_current(workload, revisions.list_revisions(access, workload))
+    return processes.list_unstable(revisions.filter_pods(pods, current))
+
+
+def _list_unstable_companions(access: ConnectionConfig, revision: HelmRevision) -> tuple[ProcessStatus, ...]:
+    """Return the unstable processes of a revision's other workloads, skipping any that cannot be read."""
+    unstable: tuple[ProcessStatus, ...] = ()
+    for ref in revision.companions:
+        with suppress(ProviderError):  # it may have been deleted, or be in a namespace that the Role does not cover
+            workload = resources.fetch_by_ref(access, ref)
+            unstable += _list_unstable(access, workload, digests.list_pods_if_readable(access, workload))
+    return unstable
 
 
 def _with_digest(deployments: Sequence[HostedDeployment], reference: str, digest: str) -> tuple[HostedDeployment, ...]:

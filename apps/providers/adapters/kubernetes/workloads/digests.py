@@ -51,7 +51,7 @@ def get_serving_digest(pods: Iterable[Mapping[str, object]], image: str) -> str:
 def get_revision_digest(workload: Workload, revision: Revision, pods: Iterable[Mapping[str, object]]) -> str:
     """Return the digest of the main image that a revision serves, or "" if it is unknown."""
     image = images.get_main_image(revision.template, workload.ref.name)
-    return get_serving_digest((pod for pod in pods if revisions.owns_pod(pod, revision)), image)
+    return get_serving_digest(revisions.filter_pods(pods, revision), image)
 
 
 def get_pin(call: ActionCall) -> str:
@@ -233,7 +233,7 @@ def _filter_current_pods(
         pod_hash = argo_rollouts.get_current_hash(workload)
         return [pod for pod in pods if dig(pod, "metadata", "labels", argo_rollouts.TEMPLATE_HASH_LABEL) == pod_hash]
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))
-    return [pod for pod in pods if revisions.owns_pod(pod, current)]
+    return revisions.filter_pods(pods, current)
 
 
 def _add_reading(verification: Verification, text: str) -> Verification:

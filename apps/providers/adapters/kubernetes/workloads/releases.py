@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from apps.providers.adapters.kubernetes.gitops import lookup
-from apps.providers.adapters.kubernetes.workloads import argo_rollouts, digests, images, revisions
+from apps.providers.adapters.kubernetes.workloads import argo_rollouts, digests, images, processes, revisions
 from apps.providers.adapters.kubernetes.workloads.resources import Workload, fetch_workload
 from apps.providers.adapters.kubernetes.workloads.revisions import Revision
 from apps.providers.adapters.kubernetes.workloads.stuck_rollouts import stuck_reason
@@ -18,13 +18,13 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
     """List the revisions that the cluster retains, latest first. Raises ProviderError."""
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
-    return HostedDeployments(_list_hosted_deployments(access, workload, history), is_complete=True)
+    pods = digests.list_pods_if_readable(access, workload)
+    return HostedDeployments(_list_hosted_deployments(workload, history, pods), is_complete=True)
 
 
 def _list_hosted_deployments(
-    access: ConnectionConfig, workload: Workload, history: Sequence[Revision]
+    workload: Workload, history: Sequence[Revision], pods: Sequence[Mapping[str, object]]
 ) -> tuple[HostedDeployment, ...]:
-    pods = digests.list_pods_if_readable(access, workload)
     oldest_first = sorted(history, key=lambda revision: int(revision.reference))
     weights = _get_revision_weights(workload, history)
     name = workload.ref.name
@@ -41,8 +41,13 @@ def live(access: ConnectionConfig) -> LiveRelease:
     """Return the revision that serves traffic, along with all of the workload's revisions. Raises ProviderError."""
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
+    pods = digests.list_pods_if_readable(access, workload)
+    report = live_revision(access, workload, history)
+    served = revisions.find_by_name_or_number(report.served_reference, history)
     return replace(
-        live_revision(access, workload, history), deployments=_list_hosted_deployments(access, workload, history)
+        report,
+        deployments=_list_hosted_deployments(workload, history, pods),
+        processes=processes.list_unstable(revisions.filter_pods(pods, served)) if pods and served else None,
     )
 
 

@@ -281,6 +281,11 @@ def owns_pod(pod: Mapping[str, object], revision: Revision | None) -> bool:
     return any(name.endswith(pod_hashes) for name in revision.names)
 
 
+def filter_pods(pods: Iterable[Mapping[str, object]], revision: Revision | None) -> list[Mapping[str, object]]:
+    """Return the pods that were created from this revision."""
+    return [pod for pod in pods if owns_pod(pod, revision)]
+
+
 def is_ready(pod: Mapping[str, object]) -> bool:
     """Return True if the pod receives traffic: it is Ready and not terminating."""
     conditions = dig(pod, "status", "conditions") or []
