@@ -50,13 +50,15 @@ class StatusPageLogo(OrganisationRow):
 class DailyCheckSummary(OrganisationRow):
     """An environment's synthetic check totals for one day in the organisation's time zone.
 
-    Probe rounds are deleted after a few days, so the 90-day history reads these rows instead.
+    Probe rounds are deleted after a few days, so the 90-day history reads these rows instead. `error_threshold_percent`
+    is the environment's when the day was first summarised, so a later change does not rewrite the history.
     """
 
     environment = TenantForeignKey("deployments.Environment", on_delete=models.CASCADE, related_name="+")
     date = models.DateField()
     requests = models.PositiveIntegerField()
     failures = models.PositiveIntegerField()
+    error_threshold_percent = models.FloatField(default=1.0, db_default=1.0)
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["environment", "date"], name="one_check_summary_per_day")]

@@ -39,6 +39,7 @@ from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.demo.uptime import backfill_check_summaries
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, ServiceComponent
+from apps.deployments.monitoring import MonitoringChange
 from apps.detection import alert_rules, watches
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
@@ -191,14 +192,13 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
         connections={
             role: connections.connect(organisation, slug, simulator_info) for role, slug in team.connections.items()
         },
+        monitoring=MonitoringChange(
+            paths=service_spec.probe_paths,
+            interval_seconds=PROBE_INTERVAL_SECONDS,
+            requests_per_path=REQUESTS_PER_ROUND // len(service_spec.probe_paths),
+        ),
     )
     connections.connect_extra_providers(team, organisation, simulator_info)
-    environment.probe = {
-        "paths": list(service_spec.probe_paths),
-        "times": REQUESTS_PER_ROUND // len(service_spec.probe_paths),  # requests per path
-        "every_seconds": PROBE_INTERVAL_SECONDS,
-    }
-    environment.save(update_fields=["probe"])
     hosting_account = simulator_info["vercel"]["organisations"][team.slug]
     register_releases(team, environment, hosting_account["objects"]["deployments"])
     return Environment.objects.select_related("service", "live").get(pk=environment.pk)

@@ -26,6 +26,8 @@ from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.freezes.lifting import lift, request_lift
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, EnvironmentConnection, Service
+from apps.deployments.monitoring import MONITORING_SOURCE, MonitoringChange
+from apps.deployments.monitoring_settings import save_monitoring
 from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.production.live_release import (
     lift_pin,
@@ -102,6 +104,7 @@ def create_environment(
     verification_minutes: int = DEFAULT_VERIFICATION_MINUTES,
     requires_verification_in: Environment | None = None,
     requires_rollback_readiness: bool = False,
+    monitoring: MonitoringChange | None = None,
 ) -> Environment:
     """Create an environment for a service. `connections` maps roles to connections.
 
@@ -132,6 +135,8 @@ def create_environment(
         )
         for role, connection in role_connections
     )
+    if monitoring:
+        save_monitoring(environment, monitoring, old_url=environment.public_url)
     create_switch(environment)  # the kill switch through which freezes stop its rollbacks
     set_requirement(environment, requires_verification_in)
     for role, connection in role_connections:
@@ -155,6 +160,7 @@ def change_environment(
     verification_minutes: int | None = None,
     requires_verification_in: Environment | Literal["unchanged"] | None = "unchanged",
     requires_rollback_readiness: bool | None = None,
+    monitoring: MonitoringChange | None = None,
 ) -> Environment:
     """Update the given settings and leave the rest. Mapping a role to None removes its connection.
 
@@ -170,12 +176,14 @@ def change_environment(
     if name is not None:
         rename_environment(environment, name, by=by)
     changes = []
-    old_kind = environment.kind
+    old_kind, old_url = environment.kind, environment.public_url
     old_sources = _get_sources(environment)  # its URLs and connections, so that the event can list the changed ones
     if kind is not None:
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
     changes += _set_public_url(environment, public_url, connections or {})
     changes += _set_verification_settings(environment, serving, verification_minutes)
+    monitoring_changes = save_monitoring(environment, monitoring or MonitoringChange(), old_url=old_url)
+    changes += monitoring_changes
     if requires_verification_in != "unchanged":
         changes += set_requirement(environment, requires_verification_in)
     changes += _set_readiness_requirement(environment, requires_rollback_readiness)
@@ -183,8 +191,12 @@ def change_environment(
     changes += _change_connections(environment, connections or {}, by, has_new_kind=has_new_kind)
 
     if changes:
-        environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes"])
         changed_sources = _list_changed_sources(environment, old_sources)
+        if monitoring_changes:
+            changed_sources.append(MONITORING_SOURCE)
+        if monitoring_changes or PUBLIC_URL_SOURCE in changed_sources:
+            environment.monitoring_revision += 1
+        environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes", "monitoring_revision"])
         names = get_environment_names(environment)
         record_event(
             events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=changed_sources, **names

@@ -16,7 +16,8 @@ from apps.deployments.former_names import OrFormer
 from apps.deployments.freeze_models import Freeze as Freeze
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.image_models import DeploymentImageFields
-from apps.deployments.monitoring import Monitoring
+from apps.deployments.monitoring import DEFAULT_ERROR_THRESHOLD_PERCENT, Monitoring
+from apps.deployments.monitoring_models import MonitoringHeaders  # noqa: F401 (registers the model)
 from apps.deployments.querysets import ArchivableQuerySet, VisibleQuerySet
 from apps.deployments.schedule_models import ReleaseWindow, Reservation  # noqa: F401 (registers the models)
 from apps.deployments.verification import (
@@ -108,6 +109,7 @@ class Environment(OrganisationRow):
 
     - `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
     - `probe` and `error_limit_percent` store the monitoring settings. Read them through `monitoring`.
+      `monitoring_revision` counts the changes to them, to the public URL and to the version endpoint.
     - `host_report` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
       "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
       "problem" is a failed query; the optional "live_problem" is a fault in the live release. A host that reports
@@ -129,7 +131,8 @@ class Environment(OrganisationRow):
     public_url = models.URLField(max_length=500, blank=True)
     serving = models.JSONField(default=dict, blank=True)
     probe = models.JSONField(default=dict, blank=True)
-    error_limit_percent = models.FloatField(default=1.0)
+    error_limit_percent = models.FloatField(default=DEFAULT_ERROR_THRESHOLD_PERCENT)
+    monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)
     verification_minutes = models.PositiveSmallIntegerField(
         default=DEFAULT_VERIFICATION_MINUTES, db_default=DEFAULT_VERIFICATION_MINUTES
     )

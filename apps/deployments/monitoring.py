@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 DEFAULT_INTERVAL_SECONDS = 10
 MIN_INTERVAL_SECONDS = 2
 MAX_INTERVAL_SECONDS = 3600
 DEFAULT_ERROR_THRESHOLD_PERCENT = 1.0
+MAX_WARM_UP_SECONDS = 3600
+MAX_PATHS = 10
+MAX_PATH_LENGTH = 300
 MONITORING_SOURCE = "monitoring"  # in the `sources` of an audit event, if these settings changed
 
 
@@ -20,6 +23,7 @@ class Monitoring:
     - `warm_up_seconds`: how long a new release may take to start before it is judged.
     - `is_static`: the site consists of static files, so a response from a cache shows the release too.
     - `is_continuous`: if False, synthetic checks run only around releases and incidents.
+    - `header_names`: the secret headers that are sent to the public URL. `MonitoringHeaders` has their values.
     """
 
     paths: tuple[str, ...] = ()
@@ -29,21 +33,53 @@ class Monitoring:
     is_static: bool = False
     is_continuous: bool = True
     requests_per_path: int = 1  # in each round
+    header_names: tuple[str, ...] = ()
 
     @classmethod
     def from_stored(cls, probe: Mapping[str, object], error_threshold_percent: float) -> Monitoring:
         """Read `Environment.probe`. Earlier versions did not validate it, so an invalid value gives the default."""
-        paths = probe.get("paths")
         interval_seconds = _get_number(probe, "every_seconds", DEFAULT_INTERVAL_SECONDS)
         return cls(
-            paths=tuple(path for path in paths if isinstance(path, str)) if isinstance(paths, list) else (),
+            paths=_get_strings(probe, "paths"),
             interval_seconds=min(max(interval_seconds, MIN_INTERVAL_SECONDS), MAX_INTERVAL_SECONDS),
             error_threshold_percent=error_threshold_percent,
             warm_up_seconds=int(_get_number(probe, "warm_up_seconds", 0)),
             is_static=probe.get("static") is True,
             is_continuous=probe.get("continuous") is not False,
             requests_per_path=max(int(_get_number(probe, "times", 1)), 1),
+            header_names=_get_strings(probe, "header_names"),
         )
+
+    def to_stored(self) -> dict[str, object]:
+        """Return the value of `Environment.probe`. The error threshold has its own column."""
+        return {
+            "paths": list(self.paths),
+            "every_seconds": self.interval_seconds,
+            "warm_up_seconds": self.warm_up_seconds,
+            "static": self.is_static,
+            "continuous": self.is_continuous,
+            "times": self.requests_per_path,
+            "header_names": list(self.header_names),
+        }
+
+
+@dataclass(frozen=True)
+class MonitoringChange:
+    """New monitoring settings, as entered. None keeps a setting. `headers` replaces all the secret headers."""
+
+    paths: Sequence[str] | None = None
+    interval_seconds: float | None = None
+    error_threshold_percent: float | None = None
+    warm_up_seconds: int | None = None
+    is_static: bool | None = None
+    is_continuous: bool | None = None
+    requests_per_path: int | None = None
+    headers: Mapping[str, str] | None = field(default=None, repr=False)
+
+
+def _get_strings(probe: Mapping[str, object], key: str) -> tuple[str, ...]:
+    values = probe.get(key)
+    return tuple(value for value in values if isinstance(value, str)) if isinstance(values, list) else ()
 
 
 def _get_number(probe: Mapping[str, object], key: str, default: float) -> float:

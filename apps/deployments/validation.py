@@ -24,7 +24,7 @@ MAX_ITEMS = 200
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may be ahead
 MIGRATION_KINDS = ("additive", "destructive")
 _SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
-_HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+\Z")  # RFC 9110 token
+HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+\Z")  # RFC 9110 token
 _IMAGE_DIGEST_RE = re.compile(r"[a-z0-9]{1,20}:[0-9a-f]{32,128}\Z")
 # Bidi controls and zero-width characters, which can make one name look like another.
 INVISIBLE_CHARS = frozenset(
@@ -141,7 +141,7 @@ def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, s
     has_exactly_one_source = bool(header) != bool(json_path)
     if not has_exactly_one_source:
         raise InvalidInputError("“serving” requires either a header or a JSON path, but not both.", field="serving")
-    if header and not _HEADER_NAME_RE.match(header):
+    if header and not HEADER_NAME_RE.match(header):
         raise InvalidInputError("“serving.header” is not a valid header name.", field="serving.header")
     return {"path": path, "header": header} if header else {"path": path, "json": json_path}
 

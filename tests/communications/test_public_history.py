@@ -14,9 +14,12 @@ from apps.communications.status_page.check_summaries import summarise_checks
 from apps.communications.status_page.uptime import list_histories
 from apps.communications.updates.lifecycle import post_update
 from apps.communications.updates.resolution import post_resolution
+from apps.deployments import lifecycle
+from apps.deployments.monitoring import MonitoringChange
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.timeline.audit_log import SYSTEM
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page
 from tests.incidents.factories import IncidentFactory, create_production_environment
 
@@ -169,3 +172,14 @@ def test_check_summaries_outlive_probe_rounds(environment):
     ProbeRound.objects.filter(at__lt=timezone.now() - DAY).delete()
     summarise_checks()
     assert list(DailyCheckSummary.objects.order_by("date").values_list("requests", "failures")) == [(8, 1), (4, 0)]
+
+
+def test_new_error_threshold_does_not_rewrite_past_days(open_status_page, environment):
+    create_probe_round(environment, failures=1, seconds_ago=2 * DAY.total_seconds())
+    summarise_checks()
+    day_counts = get_history(open_status_page).day_counts
+
+    lifecycle.change_environment(environment, by=SYSTEM, monitoring=MonitoringChange(error_threshold_percent=50))
+    summarise_checks()
+
+    assert get_history(open_status_page).day_counts == day_counts

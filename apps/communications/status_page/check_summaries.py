@@ -25,7 +25,7 @@ def summarise_checks() -> int:
     oldest_date = (database_now() - HISTORY_PERIOD).date()
     DailyCheckSummary.objects.filter(date__lt=oldest_date).delete()
     summaries = DailyCheckSummary.objects.filter(environment=OuterRef("environment")).order_by("-date")
-    components = Component.objects.select_related("organisation").annotate(
+    components = Component.objects.select_related("organisation", "environment").annotate(
         latest_date=Subquery(summaries.values("date")[:1])
     )
     row_counts = process_each(components, lambda row: _summarise_component(row, row.latest_date or oldest_date))
@@ -46,6 +46,7 @@ def _summarise_component(component: Component, since: date) -> int:
             date=day,
             requests=requests,
             failures=failures,
+            error_threshold_percent=component.environment.error_limit_percent,
         )
         for day, requests, failures in totals
     ]

@@ -168,8 +168,8 @@ def _get_incident_disruptions(
 
 
 def _get_checked_dates(environment_ids: Collection[UUID], since: date) -> dict[UUID, dict[date, bool]]:
-    """Return, by environment id and date, whether that day's error rate was within the environment's threshold."""
-    is_healthy = Q(failures__lte=F("requests") * F("environment__error_limit_percent") / 100.0)
+    """Return, by environment id and date, whether that day's error rate was within that day's threshold."""
+    is_healthy = Q(failures__lte=F("requests") * F("error_threshold_percent") / 100.0)
     rows = (
         DailyCheckSummary.objects.filter(environment__in=environment_ids, date__gte=since)
         .values_list("environment")

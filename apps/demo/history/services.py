@@ -10,6 +10,7 @@ from apps.demo.history.data import REGIONS, SERVICES
 from apps.demo.teams import ServiceSpec
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Service
+from apps.deployments.monitoring import MonitoringChange
 from apps.providers.connections import lifecycle as connections
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
@@ -68,13 +69,10 @@ def create_production(
         public_url=site_base_url + site["path"],
         serving=main_environment.serving,  # how to read the live version from the public URL
         connections={"hosting": hosting, "chat": main_environment.connections.get(role="chat").connection},
+        monitoring=MonitoringChange(
+            paths=spec.probe_paths, interval_seconds=PROBE_INTERVAL_SECONDS, requests_per_path=REQUESTS_PER_ROUND
+        ),
     )
-    environment.probe = {
-        "paths": list(spec.probe_paths),
-        "times": REQUESTS_PER_ROUND,
-        "every_seconds": PROBE_INTERVAL_SECONDS,
-    }
-    environment.save(update_fields=["probe"])
     deployments = vercel_account["objects"]["deployments"]
     return HostedEnvironment(environment, {deployment["version"]: deployment for deployment in deployments})
 

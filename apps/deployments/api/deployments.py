@@ -16,6 +16,7 @@ from apps.deployments import lifecycle, permissions
 from apps.deployments.api.archiving import router as archive_router
 from apps.deployments.api.freezes import router as freeze_router
 from apps.deployments.api.lookup import prefetch_service_details
+from apps.deployments.api.monitoring import MonitoringSettingsChange
 from apps.deployments.api.redeployments import router as redeployment_router
 from apps.deployments.api.releases import router as release_router
 from apps.deployments.api.reservations import router as reservation_router
@@ -89,6 +90,7 @@ class NewEnvironment(rest_api.Body):
     verification_minutes: VerificationMinutes = DEFAULT_VERIFICATION_MINUTES
     requires_verification_in: str | None = Field(None, description=REQUIREMENT_DESCRIPTION)
     requires_rollback_readiness: bool = Field(False, description=READINESS_DESCRIPTION)
+    monitoring: MonitoringSettingsChange | None = None
 
 
 class EnvironmentChange(rest_api.Body):
@@ -104,6 +106,7 @@ class EnvironmentChange(rest_api.Body):
     verification_minutes: VerificationMinutes | None = None
     requires_verification_in: str | None = Field(None, description=f"{REQUIREMENT_DESCRIPTION} Null removes the rule.")
     requires_rollback_readiness: bool | None = Field(None, description=READINESS_DESCRIPTION)
+    monitoring: MonitoringSettingsChange | None = None
 
 
 class DeploymentStatusChange(rest_api.Body):
@@ -200,6 +203,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
         requires_verification_in=_resolve_source(request, service, body.requires_verification_in),
         requires_rollback_readiness=body.requires_rollback_readiness,
         serving=_dump_version_endpoint(body.version_endpoint),
+        monitoring=body.monitoring.to_change() if body.monitoring else None,
         connections={
             role: _resolve_connection(request, role, connection_id) for role, connection_id in body.connections.items()
         },
@@ -212,7 +216,11 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
 
 @router.patch("/services/{slug}/environments/{name}", response=EnvironmentResponse, summary="Update an environment")
 def change_environment(request: Request, slug: str, name: str, body: EnvironmentChange) -> EnvironmentResponse:
-    """Requires the `admin` scope. Plans that are already approved keep their original connections."""
+    """Requires the `admin` scope. Plans that are already approved keep their original connections.
+
+    A change to `monitoring`, `public_url` or `version_endpoint` suspends the environment's pre-approved rollbacks until
+    they are approved again. Moving `public_url` to another origin removes the secret headers.
+    """
     rest_api.require_scope(request, rest_api.ADMIN)
     environment = rest_api.get_or_404(Environment, request, service__slug__or_former=slug, name__or_former=name)
     prerequisite = _resolve_source(request, environment.service, body.requires_verification_in)
@@ -228,6 +236,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
         requires_verification_in=prerequisite if changes_prerequisite else "unchanged",
         requires_rollback_readiness=body.requires_rollback_readiness,
         serving=_dump_version_endpoint(body.version_endpoint),
+        monitoring=body.monitoring.to_change() if body.monitoring else None,
         connections={
             role: _resolve_connection(request, role, connection_id) if connection_id else None
             for role, connection_id in body.connections.items()

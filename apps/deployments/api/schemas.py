@@ -14,6 +14,7 @@ from apps.accounts import rest_api
 from apps.accounts.actors import Principal
 from apps.accounts.scopes import Scope, get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility
+from apps.deployments.api.monitoring import MonitoringSettings
 from apps.deployments.models import Dependency, Deployment, Environment, Service
 from apps.deployments.production.live_release import get_held_deployment
 from apps.deployments.production.live_status import get_live_status
@@ -105,6 +106,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
     version_endpoint: Annotated[dict[str, str], rest_api.Formerly("serving")] = Field(
         description="The version endpoint: `path`, and either `header` or `json`."
     )
+    monitoring: MonitoringSettings | None = Field(description="Null if you may not see the environment's releases.")
     verification_minutes: int = Field(description="How long each release is observed after its rollout.")
     requires_verification_in: str | None = Field(
         description="Where a release must be verified to pass the gate. Null if nowhere, or if you may not see it."
@@ -166,6 +168,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             kind=environment.kind,
             public_url=environment.public_url,
             version_endpoint=environment.serving if show_internal else {},
+            monitoring=MonitoringSettings.from_model(environment.monitoring) if show_internal else None,
             verification_minutes=environment.verification_minutes,
             requires_verification_in=environment.source_name if show_prerequisite else None,
             requires_rollback_readiness=environment.requires_rollback_readiness,

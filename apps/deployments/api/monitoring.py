@@ -1,0 +1,80 @@
+"""An environment's monitoring settings in requests and responses."""
+
+from __future__ import annotations
+
+from typing import Self
+
+from pydantic import Field
+
+from apps.accounts import rest_api
+from apps.deployments.monitoring import (
+    MAX_INTERVAL_SECONDS,
+    MAX_PATH_LENGTH,
+    MAX_PATHS,
+    MAX_WARM_UP_SECONDS,
+    MIN_INTERVAL_SECONDS,
+    Monitoring,
+    MonitoringChange,
+)
+
+PATHS_DESCRIPTION = (
+    f"At most {MAX_PATHS} paths under the public URL, of {MAX_PATH_LENGTH} characters each. If empty, the version "
+    "endpoint is requested, or else the home page."
+)
+WARM_UP_DESCRIPTION = "How long a new release may take to start before it is judged."
+STATIC_DESCRIPTION = "Whether the site consists of static files, so that responses from a cache count."
+CONTINUOUS_DESCRIPTION = "If false, synthetic checks run only around releases and incidents."
+
+
+class MonitoringSettingsChange(rest_api.Body):
+    """What the portal requests, how often, and how many failures are acceptable. Omitted fields are unchanged."""
+
+    paths: list[str] | None = Field(None, description=PATHS_DESCRIPTION)
+    interval_seconds: float | None = Field(None, strict=True, ge=MIN_INTERVAL_SECONDS, le=MAX_INTERVAL_SECONDS)
+    error_threshold_percent: float | None = Field(None, strict=True, ge=0, le=100)
+    warm_up_seconds: int | None = Field(
+        None, strict=True, ge=0, le=MAX_WARM_UP_SECONDS, description=WARM_UP_DESCRIPTION
+    )
+    static: bool | None = Field(None, description=STATIC_DESCRIPTION)
+    continuous: bool | None = Field(None, description=CONTINUOUS_DESCRIPTION)
+    headers: dict[str, str] | None = Field(
+        None,
+        repr=False,
+        description="Secret headers by name, sent only to the public URL's origin and never through a runner. "
+        "Write-only. Replaces all of them; `{}` removes them.",
+    )
+
+    def to_change(self) -> MonitoringChange:
+        return MonitoringChange(
+            paths=self.paths,
+            interval_seconds=self.interval_seconds,
+            error_threshold_percent=self.error_threshold_percent,
+            warm_up_seconds=self.warm_up_seconds,
+            is_static=self.static,
+            is_continuous=self.continuous,
+            headers=self.headers,
+        )
+
+
+class MonitoringSettings(rest_api.ResponseSchema):
+    """What the portal requests, how often, and how many failures are acceptable."""
+
+    paths: list[str] = Field(description=PATHS_DESCRIPTION)
+    interval_seconds: float
+    error_threshold_percent: float
+    warm_up_seconds: int = Field(description=WARM_UP_DESCRIPTION)
+    static: bool = Field(description=STATIC_DESCRIPTION)
+    continuous: bool = Field(description=CONTINUOUS_DESCRIPTION)
+    header_names: list[str] = Field(description="The names of the secret headers.")
+
+    @classmethod
+    def from_model(cls, monitoring: Monitoring) -> Self:
+        return cls(
+            paths=list(monitoring.paths),
+            interval_seconds=monitoring.interval_seconds,
+            error_threshold_percent=monitoring.error_threshold_percent,
+            warm_up_seconds=monitoring.warm_up_seconds,
+            static=monitoring.is_static,
+            continuous=monitoring.is_continuous,
+            header_names=list(monitoring.header_names),
+        )

@@ -1,0 +1,164 @@
+"""Editing an environment's monitoring settings and secret headers."""
+
+import pytest
+from cryptography.fernet import Fernet
+
+from apps.core.exceptions import InvalidInputError
+from apps.deployments import lifecycle
+from apps.deployments.monitoring import MonitoringChange
+from apps.deployments.monitoring_models import MonitoringHeaders
+from apps.deployments.monitoring_settings import clean_paths, load_headers
+from apps.providers.connections import key_rotation
+from apps.timeline.models import Event
+from tests.deployments.conftest import make_api_client
+
+ENVIRONMENTS_PATH = "/api/v1/services/portal/environments"
+SITE = "https://shop.example.com"
+SECRET = "bypass-4f53cda18c2b"
+DEFAULTS = {
+    "paths": [],
+    "interval_seconds": 10,
+    "error_threshold_percent": 1,
+    "warm_up_seconds": 0,
+    "static": False,
+    "continuous": True,
+    "header_names": [],
+}
+
+
+@pytest.fixture
+def patch(production, ada):
+    api = make_api_client(ada)
+    return lambda **body: api.patch(f"{ENVIRONMENTS_PATH}/production", body, "application/json")
+
+
+def list_changes():
+    return [event.details for event in Event.objects.filter(kind="environment.changed").order_by("seq")]
+
+
+@pytest.mark.parametrize(
+    ("lines", "paths"),
+    [
+        (["/a", "a", " /a ", "", "/a#top"], ("/a",)),
+        (["/a\r\n- /b", "/c, /d /e?ids=1,2"], ("/a", "/b", "/c", "/d", "/e?ids=1,2")),
+        ([SITE, f"{SITE}/a?b=1", "http://www.SHOP.example.com/c", "shop.example.com/d"], ("/", "/a?b=1", "/c", "/d")),
+        (["/größe", "/gr%C3%B6%C3%9Fe", "/a b"], ("/gr%C3%B6%C3%9Fe", "/a%20b")),
+        (["/login?next=https://shop.example.com/"], ("/login?next=https://shop.example.com/",)),
+    ],
+)
+def test_paths_are_accepted_as_people_write_them(lines, paths):
+    assert clean_paths(lines, SITE) == paths
+    assert clean_paths(paths, SITE) == paths
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "//other.example",
+        "https://other.example/a",
+        "/https://other.example",
+        f"{SITE}.other.example/",
+        f"{SITE}:8443/",
+        f"{SITE}@other.example/",
+        "/\\other.example",
+        "/a/../b",
+        "/%2e%2e/b",
+        "/a\x00",
+        "/" + "a" * 300,
+        " ".join(f"/{number}" for number in range(11)),
+    ],
+)
+def test_path_outside_the_site_or_the_limits_is_rejected(line):
+    with pytest.raises(InvalidInputError):
+        clean_paths([line], SITE)
+
+
+def test_full_url_is_made_relative_to_a_public_url_with_a_path():
+    assert clean_paths([f"{SITE}/app/orders"], f"{SITE}/app") == ("/orders",)
+    with pytest.raises(InvalidInputError):
+        clean_paths([f"{SITE}/application"], f"{SITE}/app")
+
+
+def test_api_creates_an_environment_with_settings(production, ada):
+    body = {"name": "europe", "public_url": SITE, "monitoring": {"paths": ["cart"], "headers": {"X-Bypass": SECRET}}}
+
+    response = make_api_client(ada).post(ENVIRONMENTS_PATH, body, "application/json")
+
+    assert response.json()["monitoring"] == DEFAULTS | {"paths": ["/cart"], "header_names": ["X-Bypass"]}
+
+
+def test_patch_keeps_omitted_settings_and_records_each_change(patch):
+    patch(monitoring={"paths": ["/cart"], "warm_up_seconds": 90, "continuous": False})
+    patch(monitoring={"paths": ["cart"]})
+    response = patch(monitoring={"error_threshold_percent": 0, "interval_seconds": 60})
+
+    assert response.json()["monitoring"] == DEFAULTS | {
+        "paths": ["/cart"],
+        "warm_up_seconds": 90,
+        "continuous": False,
+        "error_threshold_percent": 0,
+        "interval_seconds": 60,
+    }
+    assert [(details["changes"], details["sources"]) for details in list_changes()] == [
+        ("monitored paths /cart, warm-up 90s, checks only around releases and incidents", ["monitoring"]),
+        ("check interval 60s, error threshold 0%", ["monitoring"]),
+    ]
+
+
+def test_api_rejects_invalid_settings_without_quoting_a_secret(patch):
+    patch(public_url=SITE)
+    invalid_settings = [
+        {"interval_seconds": 1},
+        {"interval_seconds": True},
+        {"error_threshold_percent": float("nan")},
+        {"error_threshold_percent": 101},
+        {"warm_up_seconds": 3601},
+        {"paths": ["//other.example"]},
+        {"headers": {"Host": SECRET}},
+        {"headers": {"transfer-encoding": SECRET}},
+        {"headers": {"X-Bypass": f"{SECRET}\r\nX-Other: 1"}},
+        {"headers": {"X-Bypass": ""}},
+        {"headers": {"X-Bypass": SECRET, "x-bypass": SECRET}},
+        {"headers": {f"Bearer {SECRET}": "1"}},
+        {"headers": {"X-Bypass": [SECRET]}},
+        {"headers": f"X-Bypass: {SECRET}"},
+    ]
+    for monitoring in invalid_settings:
+        response = patch(monitoring=monitoring)
+        assert response.status_code in (400, 422), monitoring
+        assert SECRET not in response.content.decode()
+    assert patch().json()["monitoring"] == DEFAULTS
+
+
+@pytest.mark.parametrize("value", [float("nan"), True])
+def test_lifecycle_rejects_what_is_not_a_number(production, ada, value):
+    with pytest.raises(InvalidInputError):
+        lifecycle.change_environment(production, by=ada, monitoring=MonitoringChange(error_threshold_percent=value))
+
+
+def test_headers_are_encrypted_and_survive_key_rotation(production, patch, settings):
+    old_key, new_key = Fernet.generate_key().decode(), Fernet.generate_key().decode()
+    settings.ENCRYPTION_KEYS = [old_key]
+    response = patch(public_url=SITE, monitoring={"headers": {"X-Bypass": SECRET}})
+    settings.ENCRYPTION_KEYS = [new_key, old_key]
+    key_rotation.reencrypt_all()
+    settings.ENCRYPTION_KEYS = [new_key]
+
+    production.refresh_from_db()
+    assert SECRET not in f"{response.content} {list_changes()} {production.probe} {MonitoringHeaders.objects.values()}"
+    headers = load_headers(production)
+    assert headers.for_url(f"{SITE}:443/cart") == {"X-Bypass": SECRET}
+    for url in ("http://shop.example.com/", "https://www.shop.example.com/", f"{SITE}:8443/", f"{SITE}@other.example/"):
+        assert not headers.for_url(url)
+
+
+def test_headers_are_removed_on_request_or_with_another_origin(patch):
+    patch(public_url=SITE, monitoring={"headers": {"X-Bypass": SECRET}})
+    assert patch(public_url=f"{SITE}/app").json()["monitoring"]["header_names"] == ["X-Bypass"]
+
+    assert patch(public_url="https://other.example.com").json()["monitoring"]["header_names"] == []
+    assert "secret headers removed because the public URL has another origin" in list_changes()[-1]["changes"]
+
+    patch(monitoring={"headers": {"X-Bypass": SECRET}})
+    assert patch(monitoring={"headers": {}}).json()["monitoring"]["header_names"] == []
+    assert not MonitoringHeaders.objects.exists()
