@@ -6,7 +6,7 @@ import functools
 import logging
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -27,6 +27,19 @@ from rollback_portal.sdk.results import (
 logger = logging.getLogger(__name__)
 
 EXPIRY_WARNING_PERIOD = timedelta(days=14)
+# The shortest window that release verification reads. A connection check that used a longer one could hide a problem.
+CONNECTION_CHECK_PARAMETERS: Mapping[str, Any] = {"window_minutes": 1, "above": -1}
+
+
+@dataclass(frozen=True)
+class Coverage:
+    """The period that a metric's data covers, and the quality of that data. `CheckResult` describes the fields."""
+
+    window_seconds: float
+    as_of: datetime
+    resolution_seconds: float | None
+    delay_seconds: float
+    incomplete_reason: str = ""
 
 
 class ReadOnlyProvider(Provider):
@@ -119,6 +132,55 @@ def evaluate_measurement(
     return CheckResult(
         passed, message, readings, value=value, window_seconds=actual_seconds, samples=samples, as_of=as_of
     )
+
+
+def evaluate_with_coverage(
+    check: Check,
+    parameters: Mapping[str, Any],
+    value: float | None,
+    coverage: Coverage,
+    *,
+    requests: float | None = None,
+    failures: float | None = None,
+    samples: int | None = None,
+) -> CheckResult:
+    """Like `evaluate_measurement`, but also state what was measured, even if there is no value.
+
+    `samples` defaults to `requests`, which suits a source that does not sample. Pass `requests=0` for an idle service.
+    With incomplete data, a value that reaches the `below` threshold still fails, and any other result is unknown.
+    """
+    if samples is None and requests is not None:
+        samples = round(requests)
+    if value is None and requests == 0:
+        result = unknown_result(f"{check.title}: no requests over {coverage.window_seconds / 60:g} min.")
+    else:
+        result = evaluate_measurement(check, parameters, value, samples=samples, window_seconds=coverage.window_seconds)
+    if coverage.incomplete_reason:
+        message = f"{result.message} {coverage.incomplete_reason}"
+        if value is None or _is_within_thresholds(value, parameters.get("below"), None):
+            result = unknown_result(message)
+        else:
+            result = CheckResult.from_message(False, message)
+    return replace(result, value=value, requests=requests, failures=failures, samples=samples, **vars(coverage))
+
+
+def build_measurement_finding(check: Check, result: CheckResult, advice: str) -> Finding:
+    """Return the connection check's finding for a metric that was read with `CONNECTION_CHECK_PARAMETERS`.
+
+    `advice` says what to do if the source has no data.
+    """
+    if result.value is None and result.requests is None:
+        return Finding("warning", f"{result.message} {advice}".strip(), check.name)
+    sentences = [f"{check.title} can be measured."]
+    if result.requests is not None:
+        sentences.append(f"Requests in the latest {result.window_seconds:g} seconds: {result.requests:,.0f}.")
+    if result.resolution_seconds is not None:
+        sentences.append(f"There is a data point every {result.resolution_seconds:g} seconds.")
+    if result.delay_seconds is not None:
+        sentences.append(f"New data takes up to {result.delay_seconds:g} seconds to appear.")
+    if result.incomplete_reason:
+        return Finding("warning", " ".join([*sentences, result.incomplete_reason]), check.name)
+    return Finding("ok", " ".join(sentences), check.name)
 
 
 def _describe_thresholds(parameters: Mapping[str, Any], unit: str) -> str:

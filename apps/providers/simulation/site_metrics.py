@@ -63,11 +63,16 @@ def iter_minutes(
         elapsed_fraction = min(1.0, (now - start) / MINUTE)
         if elapsed_fraction < 1.0 and not include_partial:
             continue
-        if not _find_active_override(world, "silences", slug, start):
-            yield _compute_minute(world, slug, start, elapsed_fraction)
+        if not is_silenced(world, slug, start):
+            yield compute_minute(world, slug, start, elapsed_fraction)
 
 
-def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float) -> MinuteStats:
+def is_silenced(world: World, slug: str, timestamp: float) -> bool:
+    """Return True if the site reports no metrics at `timestamp`."""
+    return _find_active_override(world, "silences", slug, timestamp) is not None
+
+
+def compute_minute(world: World, slug: str, start: int, elapsed_fraction: float = 1.0) -> MinuteStats:
     """Return the site's metrics for the minute at `start`, of which `elapsed_fraction` has passed.
 
     They lie between the healthy and the broken values, by the share of domains that serve a broken release. A spike

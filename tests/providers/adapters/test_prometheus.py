@@ -1,5 +1,8 @@
 """Prometheus adapter: only a single finite value counts; no data, NaN and wrong labels are unknown."""
 
+import socket
+import time
+from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -16,7 +19,7 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 from tests.providers.conftest import CANARY, Connect, Serve
-from tests.providers.raw import respond_with
+from tests.providers.raw import RawRequest, respond_with
 
 DEFAULT_PARAMETERS = {"window_minutes": 5, "below": 5}
 PREVIOUS_DEPLOYMENT = "dpl_4Hc9nWbK"
@@ -217,13 +220,9 @@ def test_prometheus_3_label_names_are_supported(prometheus: Provider, connect: C
 @pytest.mark.parametrize(
     ("metric", "count_query", "duration_series"),
     [
-        ("shop_seconds_bucket", 'sum(increase(shop_seconds_count{a="b"}[300s]))', 'shop_seconds_bucket{a="b"}'),
-        ("shop_seconds", 'histogram_count(sum(increase(shop_seconds{a="b"}[300s])))', 'shop_seconds{a="b"}'),
-        (
-            "http.server.request.duration",
-            'histogram_count(sum(increase({"http.server.request.duration",a="b"}[300s])))',
-            '{"http.server.request.duration",a="b"}',
-        ),
+        ("shop_seconds_bucket", 'sum((last_over_time(shop_seconds_count{a="b"}[300s])', 'shop_seconds_bucket{a="b"}'),
+        ("shop_seconds", 'histogram_count(sum(increase(shop_seconds{a="b"}[360s])', 'shop_seconds{a="b"}'),
+        ("http.duration", 'histogram_count(sum(increase({"http.duration",a="b"}[360s])', '{"http.duration",a="b"}'),
     ],
 )
 def test_latency_query_matches_histogram_type(
@@ -233,8 +232,81 @@ def test_latency_query_matches_histogram_type(
     access = ConnectionConfig(server.url, {"duration_metric": metric, "selector": 'a="b"'}, {})
     # 0.25 seconds is reported in milliseconds.
     assert run_check(prometheus, access, "latency_p95").value == 250
-    queries = [parse_qs(urlsplit(request.target).query)["query"][0] for request in server.requests]
-    assert queries == [count_query, f"histogram_quantile(0.95, sum by (le) (rate({duration_series}[300s])))"]
+    *_, count, quantile = (parse_qs(urlsplit(request.target).query)["query"][0] for request in server.requests)
+    assert count.startswith(count_query)
+    assert quantile.startswith("histogram_quantile(0.95, sum by (le) (")
+    assert duration_series in quantile
+
+
+@pytest.mark.parametrize(("scrape_seconds", "window_seconds"), [(15, 60), (45, 90), (60, 60), (120, 120)])
+@pytest.mark.parametrize("check", ["error_rate", "latency_p95"])
+def test_one_minute_window_is_fitted_to_the_scrape_interval(
+    prometheus: Provider,
+    access: ConnectionConfig,
+    simulators: Simulators,
+    check: str,
+    scrape_seconds: int,
+    window_seconds: int,
+) -> None:
+    simulators.update_settings("prometheus", scrape_seconds=scrape_seconds)
+    result = run_check(prometheus, access, check, window_minutes=1)
+    assert (result.passed, result.window_seconds) == (False, window_seconds)
+    assert (result.resolution_seconds, result.delay_seconds) == (scrape_seconds, scrape_seconds)
+    assert 239 < (result.requests or 0) * 60 / window_seconds < 281  # the site's requests a minute
+    assert result.as_of
+    assert (result.as_of.timestamp() + 1) % scrape_seconds < 2, "the data ends at a scrape"
+
+
+def test_first_value_of_a_recreated_series_is_counted(
+    prometheus: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.advance(70 - time.time() % 60)  # ten seconds after a scrape
+    simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=10)
+    simulators.update_settings("prometheus", scrape_seconds=60, restarted_at=time.time() - 300)
+    simulators.run_action("site", "rise", organisation="motion-mavericks", percent=50, since_minutes=1)
+    result = run_check(prometheus, access, "error_rate", window_minutes=2)
+    assert result.value == pytest.approx(25, abs=2)
+    assert 119 < (result.failures or 0) < 141
+
+
+def test_counter_total_is_not_counted_after_a_scrape_gap(
+    prometheus: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=20)
+    simulators.run_action("site", "speak", organisation="motion-mavericks")
+    simulators.advance(60)
+    assert 0 < (run_check(prometheus, access, "error_rate").requests or 0) < 1000
+
+
+def test_dead_target_is_not_masked_by_earlier_samples(
+    prometheus: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.run_action("site", "silence", organisation="motion-mavericks")
+    result = run_check(prometheus, access, "error_rate", below=100)
+    assert (result.passed, result.requests, result.has_error) == (None, None, False)
+
+
+def test_target_that_is_up_without_series_is_idle(prometheus: Provider, serve: Serve) -> None:
+    def respond(request: RawRequest, connection: socket.socket) -> None:
+        is_target_query = parse_qs(urlsplit(request.target).query)["query"][0].startswith("timestamp(up)")
+        targets = [{"metric": {}, "value": [1010, "1000"]}] if is_target_query else []
+        respond_with(200, success_payload(targets))(request, connection)
+
+    access = ConnectionConfig(serve(respond).url, {}, {})
+    for check in ("error_rate", "latency_p95"):
+        result = run_check(prometheus, access, check)
+        assert (result.passed, result.value, result.requests, result.window_seconds) == (None, None, 0, 300)
+        assert result.as_of == datetime.fromtimestamp(1000, UTC)
+
+
+def test_connection_check_reports_resolution_and_suggests_names(
+    prometheus: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.update_settings("prometheus", scrape_seconds=60, status_label="status")
+    findings = {finding.code: finding for finding in prometheus.check_connection(access)}
+    assert (findings["error_rate"].level, findings["latency_p95"].level) == ("warning", "ok")
+    assert "status_label to “status”" in findings["error_rate"].message
+    assert "every 60 seconds" in findings["latency_p95"].message
 
 
 def test_millisecond_unit_is_inferred_from_metric_name(prometheus: Provider, serve: Serve) -> None:

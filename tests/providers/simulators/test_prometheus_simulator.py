@@ -49,7 +49,7 @@ def test_counter_rate_matches_increase(prometheus: Prometheus, simulators: Simul
     }
     assert set(totals) == {"200", "500"}
     rate = float(prometheus.query("sum(rate(http_requests_total[5m])) * 300")["result"][0]["value"][1])
-    assert rate == pytest.approx(float(prometheus.query(TOTAL_QUERY)["result"][0]["value"][1]))
+    assert rate == pytest.approx(float(prometheus.query(TOTAL_QUERY)["result"][0]["value"][1]), rel=0.02)
 
 
 @pytest.mark.parametrize(
@@ -81,8 +81,14 @@ def test_range_selector_returns_matrix(prometheus: Prometheus) -> None:
     query_result = prometheus.query("http_requests_total{code='500'}[5m]")
     assert query_result["resultType"] == "matrix"
     counts = [float(value) for _, value in query_result["result"][0]["values"]]
-    assert len(counts) == 6
-    assert counts == sorted(counts) or counts[-1] < counts[0]  # counters reset at midnight
+    assert len(counts) == 20  # one for each scrape
+    assert counts == sorted(counts)
+
+
+def test_increase_needs_two_samples(prometheus: Prometheus, simulators: Simulators) -> None:
+    simulators.update_settings("prometheus", scrape_seconds=60)
+    assert prometheus.query("sum(increase(http_requests_total[60s]))")["result"] == []
+    assert prometheus.query("sum(increase(http_requests_total[120s]))")["result"]
 
 
 def test_metric_and_label_names_are_listed(prometheus: Prometheus) -> None:

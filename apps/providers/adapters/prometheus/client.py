@@ -1,4 +1,4 @@
-"""Prometheus query client: evaluates an expression to one number, or to the reason why there is none.
+"""Prometheus query client: evaluates an expression to its series, or to one number.
 
 Source: prometheus/prometheus docs/querying/api.md. Values are strings and may be "NaN" or "+Inf". An empty result is
 not 0.
@@ -44,16 +44,47 @@ class Reading:
     warnings: Sequence[str] = ()
 
 
-def query_value(
-    access: ConnectionConfig, expression: str, subject: str, *, same_time_as: Reading | None = None
-) -> Reading:
-    """Evaluate an expression at the server's current time, or at that of `same_time_as`. Raises ProviderError.
+@dataclass(frozen=True)
+class Series:
+    """A series' labels and its finite values, oldest first. `evaluated_at` is the time of its last point."""
 
-    Values that are compared must come from the same instant, because counters grow between queries.
-    """
-    query = {"query": expression}
-    if same_time_as and same_time_as.as_of:
-        query["time"] = f"{same_time_as.as_of.timestamp():.3f}"
+    labels: Mapping[str, str]
+    values: Sequence[float]
+    evaluated_at: float
+
+
+@dataclass(frozen=True)
+class QueryResult:
+    """The `data` of a successful response, and its redacted warnings."""
+
+    result_type: object
+    result: object
+    warnings: Sequence[str]
+
+    def parse_series(self) -> list[Series]:
+        """Return the series of a vector or matrix. Raises ProviderError if any point is not a finite number."""
+        if self.result_type not in ("vector", "matrix") or not isinstance(self.result, list):
+            raise ProviderError("Prometheus returned an unexpected result type.")
+        series = []
+        for entry in self.result:
+            points = dig(entry, "values") or [dig(entry, "value")]  # each is [timestamp, value]
+            values = [value for point in points if (value := parse_finite(dig(point, 1))) is not None]
+            evaluated_at = parse_finite(dig(points[-1], 0))
+            if evaluated_at is None or len(values) < len(points):
+                raise ProviderError("Prometheus returned a sample that is not a finite number.")
+            series.append(Series(dig(entry, "metric") or {}, values, evaluated_at))
+        return series
+
+
+def query_value(access: ConnectionConfig, expression: str, subject: str, *, at: float | None = None) -> Reading:
+    """Evaluate an expression to one number. Raises ProviderError."""
+    response = run_query(access, expression, subject, at=at)
+    return _parse_reading(response.result_type, response.result, subject, response.warnings)
+
+
+def run_query(access: ConnectionConfig, expression: str, subject: str, *, at: float | None = None) -> QueryResult:
+    """Evaluate an expression at `at` (epoch seconds), or at the server's current time. Raises ProviderError."""
+    query = {"query": expression} if at is None else {"query": expression, "time": f"{at:.3f}"}
     response = API.read(access, "/api/v1/query", query)
     if not response.ok:
         raise API.build_read_error(access, response, subject)
@@ -66,7 +97,7 @@ def query_value(
     raw_warnings = dig(body, "warnings") or []
     raw_infos = dig(body, "infos") or []
     warnings = [sanitise_text(redact(str(text), secrets)) for text in [*raw_warnings, *raw_infos]]
-    return _parse_reading(dig(body, "data", "resultType"), dig(body, "data", "result"), subject, warnings)
+    return QueryResult(dig(body, "data", "resultType"), dig(body, "data", "result"), warnings)
 
 
 def _parse_reading(result_type: object, result: object, subject: str, warnings: Sequence[str]) -> Reading:

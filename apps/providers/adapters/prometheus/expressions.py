@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
@@ -22,6 +23,21 @@ DEFAULT_REQUESTS_METRIC, DEFAULT_STATUS_LABEL, DEFAULT_DURATION_METRIC = (
     "code",
     "http_request_duration_seconds_bucket",
 )
+TARGET_LABELS = "job, instance"
+HISTORY_RANGE = "1h"  # how far back to look for a series' earlier samples
+MAX_STARTUP_SECONDS = 300  # an older process that appears as a target was already serving requests
+
+
+@dataclass(frozen=True)
+class Metric:
+    """The selectors for a request counter or a duration histogram.
+
+    `counter` selects the series that count requests. It differs from `selector` only for a classic histogram.
+    """
+
+    selector: str
+    counter: str
+    is_native_histogram: bool = False
 
 
 def format_window(parameters: Mapping[str, Any]) -> str:
@@ -29,36 +45,80 @@ def format_window(parameters: Mapping[str, Any]) -> str:
     return f"{round(float(parameters['window_minutes']) * 60)}s"
 
 
-def build_request_count(access: ConnectionConfig, parameters: Mapping[str, object], status_pattern: str) -> str:
-    """Build a query counting requests whose status label matches the quoted regex `status_pattern`."""
-    label = _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL)
-    metric = _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC)
-    label_name = label if UNQUOTED_NAME_RE.fullmatch(label) else _quote_name(label)
-    configured_matchers = _get_label_matchers(access, parameters)  # empty, or ends with a comma
-    matchers = f"{configured_matchers}{label_name}=~{status_pattern}"
-    return f"sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}]))"
+def get_status_label(access: ConnectionConfig) -> str:
+    """Return the name of the label that holds the status code."""
+    return _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL)
 
 
-def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, object], quantile: float) -> str:
-    """Build a query for a quantile of request durations, in the metric's own unit.
-
-    Classic histograms need `sum by (le)`. It also works for native histograms, which have no `le` label.
-    """
-    selector = _build_selector(
-        _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC),
-        _get_label_matchers(access, parameters),
-    )
-    return f"histogram_quantile({quantile:g}, sum by (le) (rate({selector}[{format_window(parameters)}])))"
+def format_label(label: str) -> str:
+    """Return a label name as PromQL, quoted if necessary."""
+    return label if UNQUOTED_NAME_RE.fullmatch(label) else _quote_name(label)
 
 
-def build_observation_count(access: ConnectionConfig, parameters: Mapping[str, object]) -> str:
-    """Build a query counting duration observations. Native histograms have no `_count` series."""
-    metric = _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC)
+def select_requests(access: ConnectionConfig, parameters: Mapping[str, object]) -> Metric:
+    """Select the request counter's series that have a status label."""
+    name = _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC)
+    matchers = f'{_get_label_matchers(access, parameters)}{format_label(get_status_label(access))}=~".+"'
+    selector = _build_selector(name, matchers)
+    return Metric(selector, selector)
+
+
+def select_durations(access: ConnectionConfig, parameters: Mapping[str, object]) -> Metric:
+    """Select the duration histogram. A native histogram has no `_bucket` or `_count` series."""
+    name = _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC)
     matchers = _get_label_matchers(access, parameters)
-    if metric.endswith("_bucket"):
-        count_metric = f"{metric.removesuffix('_bucket')}_count"
-        return f"sum(increase({_build_selector(count_metric, matchers)}[{format_window(parameters)}]))"
-    return f"histogram_count(sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}])))"
+    selector = _build_selector(name, matchers)
+    if not name.endswith("_bucket"):
+        return Metric(selector, selector, is_native_histogram=True)
+    return Metric(selector, _build_selector(f"{name.removesuffix('_bucket')}_count", matchers))
+
+
+def build_scrape_times(metric: Metric) -> str:
+    """Build a query for the time of each target's latest sample. A failed scrape removes the target from it."""
+    return f"max by ({TARGET_LABELS}) (timestamp({metric.counter}))"
+
+
+def build_idle_scrape_times(access: ConnectionConfig, parameters: Mapping[str, object], metric: Metric) -> str:
+    """Build a query for the latest scrape of targets that are up and exported the metric recently, or replace one.
+
+    A process exports no labelled series until its first request.
+    """
+    earlier = f"last_over_time({metric.counter}[{HISTORY_RANGE}])"
+    selected_targets = _build_selector("up", _get_label_matchers(access, parameters))
+    targets = f"(up == 1 and on ({TARGET_LABELS}) {earlier}) or ({selected_targets} == 1 and on (job) {earlier})"
+    return f"timestamp(up) and ({targets})"
+
+
+def build_increase(metric: Metric, selector: str, window_seconds: int, scrape_seconds: int) -> str:
+    """Build a query for the growth of each series that `selector`, one of the metric's, matches.
+
+    PromQL's `increase` needs two samples in its range and omits a series' first value, which may be a whole burst of
+    errors. So subtract the value at the window's start, count a new series from zero, and use `increase` only for
+    the rest: counters that were reset in the window, and those that resumed after failed scrapes.
+    """
+    range_seconds = window_seconds + scrape_seconds
+    estimate = f"increase({selector}[{range_seconds}s]) * {window_seconds} / {range_seconds}"
+    if metric.is_native_histogram:  # Prometheus 2 cannot always subtract them
+        return estimate
+    last = f"last_over_time({selector}[{window_seconds}s])"
+    first = f"{selector} offset {window_seconds}s"
+    continuing = f"{last} - {first} unless resets({selector}[{range_seconds}s]) > 0"
+    resumed_targets = _build_resumed_targets(metric.counter, window_seconds, range_seconds)
+    created = f"{last} unless {first} unless on ({TARGET_LABELS}) ({resumed_targets})"
+    return f"({continuing}) or ({created}) or {estimate}"
+
+
+def _build_resumed_targets(counter: str, window_seconds: int, range_seconds: int) -> str:
+    """Build a query for the targets that were running at the window's start, but were not being scraped.
+
+    Their series look new, but hold totals from before the window.
+    """
+    offset = f"offset {window_seconds}s"
+    growth = f"last_over_time({counter}[{window_seconds}s]) - last_over_time({counter}[{HISTORY_RANGE}] {offset})"
+    uptime = "time() - process_start_time_seconds"
+    not_restarted = f"sum by ({TARGET_LABELS}) ({growth}) >= 0 or {uptime} > {window_seconds + MAX_STARTUP_SECONDS}"
+    scraped_or_new = f"up {offset} == 1 or {counter} {offset} or {uptime} < {range_seconds}"
+    return f"({not_restarted}) unless on ({TARGET_LABELS}) ({scraped_or_new})"
 
 
 def get_milliseconds_factor(access: ConnectionConfig) -> float:

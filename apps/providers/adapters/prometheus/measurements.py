@@ -2,58 +2,63 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from apps.providers.adapters.prometheus import expressions
-from apps.providers.adapters.prometheus.client import Reading, query_value
-from rollback_portal.sdk.check_support import evaluate_measurement, unknown_result
+from apps.providers.adapters.prometheus.client import query_value, run_query
+from apps.providers.adapters.prometheus.scrapes import fit_window
+from rollback_portal.sdk.check_support import evaluate_measurement, evaluate_with_coverage, unknown_result
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
 
-ANY_STATUS_PATTERN, SERVER_ERROR_PATTERN = '".+"', '"5.."'
+NO_TARGET_REASON = "no matching series, or the last scrape failed"
+SCRAPE_GAP_REASON = "too few samples since scraping resumed"
 
 
 def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
-    """Measure the percentage of failed requests. Raises ProviderError.
-
-    Totals and failures are queried separately. A service that never failed has no failure series, which counts as 0
-    rather than missing data, provided that there are requests with the status label.
-    """
-    total = query_value(
-        access, expressions.build_request_count(access, parameters, ANY_STATUS_PATTERN), "The request count"
-    )
-    if not total.value:
-        return _no_data_result(check, parameters, total, "no requests recorded")
-    failures = query_value(
-        access,
-        expressions.build_request_count(access, parameters, SERVER_ERROR_PATTERN),
-        "The error count",
-        same_time_as=total,
-    )
-    if failures.value is None and failures.as_of is not None:  # the series exists, but its value is NaN or infinite
-        return _no_data_result(check, parameters, failures, default_reason="")
-    percentage = 100 * (failures.value or 0) / total.value
-    return _build_result(check, parameters, percentage, total, samples=round(total.value))
+    """Measure the percentage of requests with a 5xx status. Raises ProviderError."""
+    metric = expressions.select_requests(access, parameters)
+    window = fit_window(access, parameters, metric)
+    if window is None:
+        return _no_data_result(check, parameters, NO_TARGET_REASON)
+    label = expressions.get_status_label(access)
+    increase = expressions.build_increase(metric, metric.selector, window.seconds, window.scrape_seconds)
+    by_status = f"sum by ({expressions.format_label(label)}) ({increase})"
+    response = run_query(access, by_status, "The request count", at=window.query_time)
+    counts = {series.labels[label]: series.values[-1] for series in response.parse_series()}
+    if not counts and window.has_series:
+        return _no_data_result(check, parameters, SCRAPE_GAP_REASON)
+    requests = sum(counts.values())
+    failures = sum(count for status, count in counts.items() if status.startswith("5") and len(status) == 3)
+    percent = 100 * failures / requests if requests else None
+    result = evaluate_with_coverage(check, parameters, percent, window.coverage, requests=requests, failures=failures)
+    return _add_warnings(result, response.warnings)
 
 
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
     """Measure the p95 request latency in milliseconds. Raises ProviderError."""
-    observations = query_value(
-        access, expressions.build_observation_count(access, parameters), "The latency sample count"
-    )
-    if not observations.value:
-        return _no_data_result(check, parameters, observations, "no latency samples recorded")
-    p95 = query_value(
-        access,
-        expressions.build_duration_quantile(access, parameters, 0.95),
-        "The p95 latency",
-        same_time_as=observations,
-    )
+    metric = expressions.select_durations(access, parameters)
+    window = fit_window(access, parameters, metric)
+    if window is None:
+        return _no_data_result(check, parameters, NO_TARGET_REASON)
+    total = f"sum({expressions.build_increase(metric, metric.counter, window.seconds, window.scrape_seconds)})"
+    count_query = f"histogram_count({total})" if metric.is_native_histogram else total
+    requests = query_value(access, count_query, "The latency sample count", at=window.query_time).value
+    if requests is None and window.has_series:
+        return _no_data_result(check, parameters, SCRAPE_GAP_REASON)
+    if not requests:
+        return evaluate_with_coverage(check, parameters, None, window.coverage, requests=0)
+
+    buckets = expressions.build_increase(metric, metric.selector, window.seconds, window.scrape_seconds)
+    # `sum by (le)` also works for native histograms, which have no such label.
+    quantile = f"histogram_quantile(0.95, sum by (le) ({buckets}))"
+    p95 = query_value(access, quantile, "The p95 latency", at=window.query_time)
     if p95.value is None:
-        return _no_data_result(check, parameters, p95, default_reason="")  # the reading has its own reason
+        return _no_data_result(check, parameters, p95.no_value_reason)
     milliseconds = p95.value * expressions.get_milliseconds_factor(access)
-    return _build_result(check, parameters, milliseconds, p95, samples=round(observations.value))
+    result = evaluate_with_coverage(check, parameters, milliseconds, window.coverage, requests=requests)
+    return _add_warnings(result, p95.warnings)
 
 
 def measure_expression(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -61,22 +66,18 @@ def measure_expression(check: Check, access: ConnectionConfig, parameters: Mappi
     expression = parameters["query"].replace(expressions.WINDOW_PLACEHOLDER, expressions.format_window(parameters))
     reading = query_value(access, expression, "The expression")
     if reading.value is None:
-        return _no_data_result(check, parameters, reading, default_reason="")  # the reading has its own reason
-    return _build_result(check, parameters, reading.value, reading, samples=None)
+        return _no_data_result(check, parameters, reading.no_value_reason)
+    return _add_warnings(evaluate_measurement(check, parameters, reading.value, as_of=reading.as_of), reading.warnings)
 
 
-def _build_result(
-    check: Check, parameters: Mapping[str, object], measured_value: float, reading: Reading, samples: int | None
-) -> CheckResult:
-    """Compare the value with the check's limits, and append Prometheus's warnings as lines of "unknown" status."""
-    result = evaluate_measurement(check, parameters, measured_value, samples=samples, as_of=reading.as_of)
-    warnings = tuple(("unknown", f"Prometheus warning: {warning}") for warning in reading.warnings)
-    return replace(result, readings=(*result.readings, *warnings))
+def _add_warnings(result: CheckResult, warnings: Sequence[str]) -> CheckResult:
+    """Append Prometheus's warnings as lines of "unknown" status."""
+    lines = (("unknown", f"Prometheus warning: {warning}") for warning in warnings)
+    return replace(result, readings=(*result.readings, *lines))
 
 
-def _no_data_result(check: Check, parameters: Mapping[str, Any], reading: Reading, default_reason: str) -> CheckResult:
+def _no_data_result(check: Check, parameters: Mapping[str, Any], reason: str) -> CheckResult:
     """Return an unknown result with its reason. Missing data and NaN never count as healthy."""
-    reason = reading.no_value_reason or default_reason
     return unknown_result(
         f"{check.title}: no data in Prometheus for the last {float(parameters['window_minutes']):g} min ({reason})."
     )

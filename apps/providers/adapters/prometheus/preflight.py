@@ -2,25 +2,57 @@
 
 from __future__ import annotations
 
-from apps.providers.adapters.prometheus import expressions
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from apps.providers.adapters.prometheus import expressions, measurements
 from apps.providers.adapters.prometheus.client import API, query_value
-from apps.providers.adapters.prometheus.measurements import ANY_STATUS_PATTERN
-from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.check_support import CONNECTION_CHECK_PARAMETERS, build_measurement_finding
+from rollback_portal.sdk.contract import Check, ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-PROBE_PARAMETERS = {"window_minutes": 5}
+# The names that common exporters use. The README says which exporter each belongs to.
+COMMON_REQUEST_SETTINGS = tuple(
+    {"requests_metric": metric, "status_label": label}
+    for metric, label in (
+        ("http_requests_total", "code"),
+        ("http_requests_total", "status"),
+        ("http_requests_total", "status_code"),
+        ("django_http_responses_total_by_status_total", "status"),
+        ("http_server_request_duration_seconds_count", "http_response_status_code"),
+        ("http_server_requests_seconds_count", "status"),
+        ("traefik_service_requests_total", "code"),
+        ("nginx_ingress_controller_requests", "status"),
+    )
+)
+COMMON_DURATION_SETTINGS = tuple(
+    {"duration_metric": metric}
+    for metric in (
+        "http_request_duration_seconds_bucket",
+        "django_http_requests_latency_seconds_by_view_method_bucket",
+        "http_server_request_duration_seconds_bucket",
+        "http_server_requests_seconds_bucket",
+        "traefik_service_request_duration_seconds_bucket",
+        "nginx_ingress_controller_request_duration_seconds_bucket",
+    )
+)
 
 
-def run_checks(access: ConnectionConfig) -> list[Finding]:
+def run_checks(access: ConnectionConfig, error_rate: Check, latency: Check) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
         query_value(access, "vector(1)", "The test query")
-        return [
-            Finding("ok", f"Connected to Prometheus{_fetch_version_suffix(access)}.", "sign-in"),
-            *_check_metrics(access),
-        ]
+        findings = [Finding("ok", f"Connected to Prometheus{_fetch_version_suffix(access)}.", "sign-in")]
+        for check, measure, select, candidates in (
+            (error_rate, measurements.measure_error_rate, expressions.select_requests, COMMON_REQUEST_SETTINGS),
+            (latency, measurements.measure_latency_p95, expressions.select_durations, COMMON_DURATION_SETTINGS),
+        ):
+            result = measure(check, access, CONNECTION_CHECK_PARAMETERS)
+            advice = _suggest_settings(access, select, candidates) if result.requests is None else ""
+            findings.append(build_measurement_finding(check, result, advice))
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
+    return findings
 
 
 def _fetch_version_suffix(access: ConnectionConfig) -> str:
@@ -30,23 +62,15 @@ def _fetch_version_suffix(access: ConnectionConfig) -> str:
     return f" {sanitise_text(version)}" if version else ""
 
 
-def _check_metrics(access: ConnectionConfig) -> list[Finding]:
-    probes = (
-        (
-            "error_rate",
-            expressions.build_request_count(access, PROBE_PARAMETERS, ANY_STATUS_PATTERN),
-            "requests with a status label",
-        ),
-        ("latency_p95", expressions.build_observation_count(access, PROBE_PARAMETERS), "latency samples"),
-    )
-    findings = []
-    for check_name, expression, description in probes:
-        if query_value(access, expression, f"The number of {description}").value is None:
-            message = (
-                f"No {description} found in the last 5 minutes, so “{check_name}” has no data. Check the "
-                "metric and label settings."
-            )
-            findings.append(Finding("warning", message, check_name))
-        else:
-            findings.append(Finding("ok", f"Found {description}.", check_name))
-    return findings
+def _suggest_settings(
+    access: ConnectionConfig,
+    select: Callable[[ConnectionConfig, Mapping[str, object]], expressions.Metric],
+    candidates: Sequence[Mapping[str, str]],
+) -> str:
+    """Return advice that names the first of the `candidates` for which the server has series."""
+    for settings in candidates:
+        metric = select(replace(access, settings={**access.settings, **settings}), {})
+        if metric != select(access, {}) and query_value(access, f"count({metric.counter})", "The series count").value:
+            changes = " and ".join(f"{name} to “{value}”" for name, value in settings.items())
+            return f"Prometheus has a similar metric. To use it, set {changes}."
+    return "Check the metric names and labels, and that the target is up and has served a request."

@@ -17,7 +17,7 @@ SELECTOR_PARAMETER = Parameter(
 QUERY_PARAMETER = Parameter(
     "query", "Expression", help="A PromQL expression that returns a single number. Use $window for the time range."
 )
-RESOLUTION_SECONDS = 60.0  # two samples at typical scrape intervals; slower ones yield no data
+RESOLUTION_SECONDS = 60.0  # the default scrape interval; the built-in checks widen the window for a longer one
 CHECKS = {
     Check("error_rate", "Error rate", (SELECTOR_PARAMETER,), "%", RESOLUTION_SECONDS): measurements.measure_error_rate,
     Check(
@@ -70,7 +70,7 @@ class Prometheus(ReadOnlyProvider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check that the server responds and that the metrics exist."""
-        return preflight.run_checks(access)
+        return preflight.run_checks(access, self.get_check("error_rate"), self.get_check("latency_p95"))
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation: a custom expression must contain the window placeholder."""

@@ -1,10 +1,11 @@
 """Prometheus simulator: a PromQL subset over request counters and a duration histogram per organisation.
 
 The bearer token selects the organisation; the default is the first one. Settings: `warnings` ([]: included in every
-response), `status_label` ("code") and `scrape_seconds` (15).
+response), `status_label` ("code"), `scrape_seconds` (15) and `restarted_at` (0: the time at which the site's counters
+restart from zero; a series is then absent until it first grows).
 
 Metrics come from the shared traffic model: the release that hosting serves, and the site's control actions `rise`,
-`fall` and `silence`.
+`fall` and `silence`. A silenced site fails its scrapes.
 """
 
 from apps.providers.simulation.messages import Request, Response
@@ -22,7 +23,7 @@ def get_token(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Seed the settings and tokens. Metrics are computed on demand."""
     return {
-        "simulation": default_settings(warnings=[], status_label="code", scrape_seconds=15),
+        "simulation": default_settings(warnings=[], status_label="code", scrape_seconds=15, restarted_at=0),
         "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
     }
 

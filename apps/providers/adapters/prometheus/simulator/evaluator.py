@@ -2,15 +2,20 @@
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
+from itertools import pairwise
+from operator import eq, ge, gt, lt
 
-from .parser import AGGREGATES, Expression, Operation, ParseError, Selector
-from .series import QueryContext, select_series
+from .parser import AGGREGATES, Expression, Operation, ParseError, Selector, Subquery
+from .series import QueryContext, Series, select_series
 
 Labels = dict[str, str]
 Vector = list[tuple[Labels, float]]
+Samples = list[tuple[float, float]]  # (time, value), oldest first
 LabelKey = tuple[tuple[str, str], ...]  # labels in hashable form
 LOOKBACK_SECONDS = 300  # a series without a sample in this period is stale
-RANGE_FUNCTIONS = ("rate", "increase", "count_over_time")
+RANGE_FUNCTIONS = ("rate", "increase", "resets", "count_over_time", "last_over_time")
+COMPARISONS = {"==": eq, ">": gt, ">=": ge, "<": lt}
 
 
 class EvaluationError(ValueError):
@@ -21,8 +26,15 @@ def evaluate(node: Expression, context: QueryContext) -> float | Vector:
     """Evaluate an expression tree. Raises ParseError or EvaluationError."""
     if isinstance(node, float | int):
         return node
+    if isinstance(node, Subquery) or (isinstance(node, Selector) and node.window):
+        raise ParseError("1:1: parse error: expected type instant vector, got range vector")
     if isinstance(node, Selector):
-        return _evaluate_instant_selector(node, context)
+        return [(series.labels, context.get_value(series, at)) for series, at in _find_last_scrapes(node, context)]
+    if node.name in ("and", "or", "unless"):
+        return _evaluate_set_operator(node, context)
+    if node.name in COMPARISONS:
+        vector, limit = _require_vector(evaluate(node.operands[0], context)), evaluate(node.operands[1], context)
+        return [(labels, value) for labels, value in vector if COMPARISONS[node.name](value, _require_scalar(limit))]
     if node.name in AGGREGATES:
         return _evaluate_aggregation(node, context)
     if node.name in ("+", "-", "*", "/"):
@@ -31,16 +43,20 @@ def evaluate(node: Expression, context: QueryContext) -> float | Vector:
     return _evaluate_function(node, context)
 
 
-def evaluate_range(selector: Selector, context: QueryContext) -> list[tuple[Labels, list[tuple[float, float]]]]:
-    """Return a range selector's samples per series, one per minute, oldest first."""
-    instant_selector = Selector(selector.name, selector.matchers)
-    window_minutes = int(selector.window) // 60
-    samples_by_labels: dict[LabelKey, list[tuple[float, float]]] = {}
-    for minutes_ago in reversed(range(window_minutes + 1)):
-        earlier_context = context.shifted_back(minutes_ago * 60)
-        for labels, value in _evaluate_instant_selector(instant_selector, earlier_context):
-            sample = (earlier_context.timestamp, value)
-            samples_by_labels.setdefault(to_label_key(labels), []).append(sample)
+def evaluate_range(node: Selector | Subquery, context: QueryContext) -> list[tuple[Labels, Samples]]:
+    """Return the samples of each series in a range selector or a subquery."""
+    samples_by_labels: dict[LabelKey, Samples] = {}
+    if isinstance(node, Subquery):
+        last_step = int(context.timestamp // node.step) * node.step
+        for at in range(last_step - node.window + node.step, last_step + 1, node.step):
+            for labels, value in _require_vector(evaluate(node.expression, replace(context, timestamp=at))):
+                samples_by_labels.setdefault(to_label_key(labels), []).append((at, value))
+    else:
+        for series in select_series(context, node.name, node.matchers):
+            for at in context.list_scrape_times(node.offset, node.window):
+                if context.has_sample(series, at):
+                    sample = (at, context.get_value(series, at))
+                    samples_by_labels.setdefault(to_label_key(series.labels), []).append(sample)
     return [(dict(labels), samples) for labels, samples in samples_by_labels.items()]
 
 
@@ -52,6 +68,11 @@ def _evaluate_function(node: Operation, context: QueryContext) -> float | Vector
     """Evaluate a PromQL function call. A vector is a list of (labels, value) pairs."""
     if node.name in RANGE_FUNCTIONS:
         return _evaluate_range_function(node, context)
+    if node.name == "time":
+        return float(context.timestamp - context.clock_offset)
+    if node.name == "timestamp" and node.operands and isinstance(node.operands[0], Selector):
+        scrapes = _find_last_scrapes(node.operands[0], context)
+        return [(_drop_metric_name(series.labels), at - context.clock_offset) for series, at in scrapes]
     if node.name == "vector" and len(node.operands) == 1:
         value = _require_scalar(evaluate(node.operands[0], context))
         return [({}, value)]
@@ -69,48 +90,69 @@ def _evaluate_function(node: Operation, context: QueryContext) -> float | Vector
     raise ParseError(f'1:1: parse error: unknown function with name "{node.name}"')
 
 
-def _evaluate_instant_selector(selector: Selector, context: QueryContext) -> Vector:
-    """Return the current value of each matching series, or nothing if there is no recent data."""
-    if selector.window:
-        raise ParseError("1:1: parse error: expected type instant vector, got range vector")
-    if not context.get_window_minutes(LOOKBACK_SECONDS):
-        return []
-
-    vector: Vector = []
-    for series in select_series(context, selector.name, selector.matchers):
-        value = series.gauge_value
-        if value is None:  # a counter, which resets at midnight
-            value = sum(series.increment(minute) for minute in context.get_minutes_since_midnight())
-        vector.append((series.labels, value))
-    return vector
+def _find_last_scrapes(selector: Selector, context: QueryContext) -> list[tuple[Series, int]]:
+    """Return each matching series with the time of the last scrape. A series that it did not return is stale."""
+    return [
+        (series, scraped_at)
+        for scraped_at in context.list_scrape_times(selector.offset, LOOKBACK_SECONDS)[-1:]
+        for series in select_series(context, selector.name, selector.matchers)
+        if context.has_sample(series, scraped_at)
+    ]
 
 
 def _evaluate_range_function(node: Operation, context: QueryContext) -> Vector:
-    """Evaluate `rate`, `increase` or `count_over_time` for each series of a range selector."""
+    """Evaluate one of `RANGE_FUNCTIONS` for each series of a range selector."""
     selector = node.operands[0] if node.operands else None
     if not isinstance(selector, Selector) or not selector.window:
         message = f'1:1: parse error: expected type range vector in call to function "{node.name}", got instant vector'
         raise ParseError(message)
-    minute_stats = context.get_window_minutes(selector.window)
-    if not minute_stats:
-        return []
 
     vector: Vector = []
-    for series in select_series(context, selector.name, selector.matchers):
+    if node.name == "last_over_time":  # its range can be long, so compute only one value
+        latest_first = context.list_scrape_times(selector.offset, selector.window)[::-1]
+        for series in select_series(context, selector.name, selector.matchers):
+            if scraped_at := next((at for at in latest_first if context.has_sample(series, at)), None):
+                vector.append((series.labels, context.get_value(series, scraped_at)))
+        return vector
+    for labels, samples in evaluate_range(selector, context):
         if node.name == "count_over_time":
-            scrapes_per_minute = 60 / context.world.settings("prometheus")["scrape_seconds"]
-            value = scrapes_per_minute * len(minute_stats)
+            value = float(len(samples))
+        elif node.name == "resets":
+            value = float(sum(later < earlier for (_, earlier), (_, later) in pairwise(samples)))
+        elif len(samples) < 2:
+            continue
         else:
-            increase = float(sum(series.increment(minute) for minute in minute_stats))
+            increase = _extrapolate_increase(samples, context.timestamp - selector.offset, selector.window)
             value = increase / selector.window if node.name == "rate" else increase
-        vector.append((_drop_metric_name(series.labels), value))
+        vector.append((_drop_metric_name(labels), value))
     return vector
 
 
+def _extrapolate_increase(samples: Samples, end: float, window: float) -> float:
+    """Return the growth since the first sample, extended to each edge of the range that is about a scrape away."""
+    growth = sum(later - earlier if later >= earlier else later for (_, earlier), (_, later) in pairwise(samples))
+    first_at, last_at = samples[0][0], samples[-1][0]
+    interval = (last_at - first_at) / (len(samples) - 1)
+    margins = [gap if gap < 1.1 * interval else interval / 2 for gap in (first_at - (end - window), end - last_at)]
+    return growth * (1 + sum(margins) / (last_at - first_at))
+
+
+def _evaluate_set_operator(node: Operation, context: QueryContext) -> Vector:
+    """Evaluate `and`, `or` or `unless`. Series match on the `on` labels, or else on all but the metric name."""
+    lhs, rhs = (_require_vector(evaluate(operand, context)) for operand in node.operands)
+
+    def get_key(labels: Labels) -> LabelKey:
+        return to_label_key({name: labels.get(name, "") for name in node.group_by} or _drop_metric_name(labels))
+
+    if node.name == "or":
+        lhs_keys = {get_key(labels) for labels, _ in lhs}
+        return lhs + [(labels, value) for labels, value in rhs if get_key(labels) not in lhs_keys]
+    rhs_keys = {get_key(labels) for labels, _ in rhs}
+    return [(labels, value) for labels, value in lhs if (get_key(labels) in rhs_keys) == (node.name == "and")]
+
+
 def _evaluate_aggregation(node: Operation, context: QueryContext) -> Vector:
-    operand = evaluate(node.operands[0], context)
-    if not isinstance(operand, list):
-        raise ParseError("1:1: parse error: expected type instant vector in aggregation expression, got scalar")
+    operand = _require_vector(evaluate(node.operands[0], context))
     groups: dict[LabelKey, list[float]] = {}
     for labels, value in operand:
         group_key = tuple((name, labels[name]) for name in node.group_by if name in labels)
@@ -200,4 +242,10 @@ def _drop_metric_name(labels: Labels) -> Labels:
 def _require_scalar(value: float | Vector) -> float:
     if isinstance(value, list):
         raise ParseError("1:1: parse error: expected type scalar, got instant vector")
+    return value
+
+
+def _require_vector(value: float | Vector) -> Vector:
+    if not isinstance(value, list):
+        raise ParseError("1:1: parse error: expected type instant vector, got scalar")
     return value

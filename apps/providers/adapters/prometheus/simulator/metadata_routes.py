@@ -37,8 +37,7 @@ def get_metadata(world: World, request: Request) -> Response:
     """Return each metric's type."""
     context = QueryContext(world, get_organisation_slug(world, request), world.now())
     type_by_metric = {
-        series.labels["__name__"]: "gauge" if series.gauge_value is not None else "counter"
-        for series in iter_series(context)
+        series.labels["__name__"]: "gauge" if series.increment is None else "counter" for series in iter_series(context)
     }
     return success_response(
         world, {name: [{"type": metric_type, "help": "", "unit": ""}] for name, metric_type in type_by_metric.items()}

@@ -1,14 +1,15 @@
-"""Recursive descent parser for a PromQL subset: selectors, functions, aggregations and arithmetic."""
+"""Recursive descent parser for a PromQL subset: selectors, functions, aggregations and operators."""
 
 import re
 from dataclasses import dataclass
 from typing import NamedTuple
 
 TOKEN_RE = re.compile(
-    r"\s*(?:(?P<number>\d+(?:\.\d+)?(?![\w.]))|(?P<duration>\d+[smhd])|(?P<name>[a-zA-Z_:][\w:]*)"
-    r'|(?P<text>"(?:[^"\\]|\\.)*"|\'(?:[^\'\\]|\\.)*\'|`[^`]*`)|(?P<sign>=~|!~|!=|[-+*/(){}\[\],=]))'
+    r"\s*(?:(?P<number>\d+(?:\.\d+)?(?![\w.]))|(?P<duration>\d+[smhd])|(?P<name>[a-zA-Z_][\w:]*)"
+    r'|(?P<text>"(?:[^"\\]|\\.)*"|\'(?:[^\'\\]|\\.)*\'|`[^`]*`)|(?P<sign>=~|!~|[!=<>]=|[-+*/(){}\[\],=<>:]))'
 )
 AGGREGATES = ("sum", "count", "avg", "max", "min")
+OPERATORS_BY_PRECEDENCE = (("or",), ("and", "unless"), ("==", ">", ">=", "<"), ("+", "-"), ("*", "/"))
 SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
@@ -23,18 +24,28 @@ class Selector:
     name: str
     matchers: tuple[tuple[str, str, str], ...]
     window: float = 0.0
+    offset: float = 0.0
 
 
 @dataclass(frozen=True)
 class Operation:
-    """A function call, aggregation or binary operator, with its operands."""
+    """A function call, aggregation or binary operator, with its operands. `group_by` is its `by` or `on` clause."""
 
     name: str
     operands: tuple["Expression", ...]
     group_by: tuple[str, ...] = ()
 
 
-Expression = float | Selector | Operation
+@dataclass(frozen=True)
+class Subquery:
+    """An expression that is evaluated every `step` seconds over `window` seconds."""
+
+    expression: "Expression"
+    window: int
+    step: int
+
+
+Expression = float | Selector | Operation | Subquery
 
 
 class _Token(NamedTuple):
@@ -74,27 +85,21 @@ def parse_expression(text: str) -> Expression:
         position = match.end()
 
     stream = _TokenStream(tokens)
-    tree = _parse_sum(stream)
+    tree = _parse_binary(stream)
     if stream.peek():
         stream.consume("end of input")  # raises ParseError for the leftover token
     return tree
 
 
-def _parse_sum(stream: _TokenStream) -> Expression:
-    tree = _parse_product(stream)
-    while stream.peek() in ("+", "-"):
+def _parse_binary(stream: _TokenStream, precedence: int = 0) -> Expression:
+    if precedence == len(OPERATORS_BY_PRECEDENCE):
+        return _parse_primary(stream)
+    tree = _parse_binary(stream, precedence + 1)
+    while stream.peek() in OPERATORS_BY_PRECEDENCE[precedence]:
         operator = stream.consume()
-        rhs = _parse_product(stream)
-        tree = Operation(operator, (tree, rhs))
-    return tree
-
-
-def _parse_product(stream: _TokenStream) -> Expression:
-    tree = _parse_primary(stream)
-    while stream.peek() in ("*", "/"):
-        operator = stream.consume()
-        rhs = _parse_primary(stream)
-        tree = Operation(operator, (tree, rhs))
+        matching_labels = _parse_label_list(stream, "on")
+        rhs = _parse_binary(stream, precedence + 1)
+        tree = Operation(operator, (tree, rhs), matching_labels)
     return tree
 
 
@@ -102,9 +107,9 @@ def _parse_primary(stream: _TokenStream) -> Expression:
     """Parse a parenthesised expression, a negation, a number, an aggregation, a function call or a selector."""
     if stream.peek() == "(":
         stream.consume()
-        tree = _parse_sum(stream)
+        tree = _parse_binary(stream)
         stream.consume(")")
-        return tree
+        return _parse_subquery(stream, tree) if stream.peek() == "[" else tree
     if stream.peek() == "-":
         stream.consume()
         return Operation("*", (-1.0, _parse_primary(stream)))
@@ -117,23 +122,23 @@ def _parse_primary(stream: _TokenStream) -> Expression:
 
 
 def _parse_aggregation(stream: _TokenStream, name: str) -> Operation:
-    group_by = _parse_by_clause(stream)
+    group_by = _parse_label_list(stream, "by")
     stream.consume("(")
-    operand = _parse_sum(stream)
+    operand = _parse_binary(stream)
     stream.consume(")")
     if not group_by:  # the clause may also follow the operand
-        group_by = _parse_by_clause(stream)
+        group_by = _parse_label_list(stream, "by")
     return Operation(name, (operand,), group_by)
 
 
-def _parse_by_clause(stream: _TokenStream) -> tuple[str, ...]:
-    if stream.peek() != "by":
+def _parse_label_list(stream: _TokenStream, keyword: str) -> tuple[str, ...]:
+    if stream.peek() != keyword:
         return ()
     stream.consume()
     stream.consume("(")
     label_names = []
     while stream.peek() != ")":
-        label_names.append(stream.consume(kind="name"))
+        label_names.append(_parse_string(stream) if stream.peek().startswith('"') else stream.consume(kind="name"))
         if stream.peek() == ",":
             stream.consume()
     stream.consume(")")
@@ -144,7 +149,7 @@ def _parse_function_call(stream: _TokenStream, name: str) -> Operation:
     stream.consume("(")
     arguments = []
     while stream.peek() != ")":
-        arguments.append(_parse_sum(stream))
+        arguments.append(_parse_binary(stream))
         if stream.peek() != ")":
             stream.consume(",")
     stream.consume(")")
@@ -152,7 +157,7 @@ def _parse_function_call(stream: _TokenStream, name: str) -> Operation:
 
 
 def _parse_selector(stream: _TokenStream, name: str) -> Selector:
-    """Parse the optional `{matchers}` and `[window]` that follow a metric name."""
+    """Parse the optional `{matchers}`, `[window]` and `offset` that follow a metric name."""
     matchers: list[tuple[str, str, str]] = []
     if stream.peek() == "{":
         stream.consume()
@@ -168,19 +173,31 @@ def _parse_selector(stream: _TokenStream, name: str) -> Selector:
             if stream.peek() == ",":
                 stream.consume()
         stream.consume("}")
-    window = _parse_window(stream) if stream.peek() == "[" else 0.0
-    return Selector(name, tuple(matchers), window)
+    window = offset = 0
+    if stream.peek() == "[":
+        stream.consume()
+        window = _parse_duration(stream)
+        stream.consume("]")
+    if stream.peek() == "offset":
+        stream.consume()
+        offset = _parse_duration(stream)
+    return Selector(name, tuple(matchers), window, offset)
+
+
+def _parse_subquery(stream: _TokenStream, expression: Expression) -> Subquery:
+    stream.consume("[")
+    window = _parse_duration(stream)
+    stream.consume(":")
+    step = _parse_duration(stream)
+    stream.consume("]")
+    return Subquery(expression, window, step)
 
 
 def _parse_string(stream: _TokenStream) -> str:
     return stream.consume(kind="text")[1:-1]  # without the quotes
 
 
-def _parse_window(stream: _TokenStream) -> float:
-    """Parse a range such as `[5m]` into seconds."""
-    stream.consume("[")
+def _parse_duration(stream: _TokenStream) -> int:
+    """Parse a duration such as `5m` into seconds."""
     duration = stream.consume(kind="duration")
-    stream.consume("]")
-    amount = float(duration[:-1])
-    unit = duration[-1]
-    return amount * SECONDS_PER_UNIT[unit]
+    return int(duration[:-1]) * SECONDS_PER_UNIT[duration[-1]]

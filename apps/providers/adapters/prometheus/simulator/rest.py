@@ -11,7 +11,7 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from .evaluator import EvaluationError, LabelKey, evaluate, evaluate_range, to_label_key
-from .parser import SECONDS_PER_UNIT, ParseError, Selector, parse_expression
+from .parser import SECONDS_PER_UNIT, ParseError, Selector, Subquery, parse_expression
 from .series import QueryContext, iter_series
 
 ROUTES = Routes()
@@ -100,10 +100,10 @@ def health_check(world: World, request: Request) -> Response:
 def _execute_query(world: World, request: Request, eval_time: float) -> tuple[str, Any]:
     """Evaluate the request's PromQL query. Return its result type ("scalar", "vector" or "matrix") and the result."""
     expression = _get_param(request, "query")
-    context = QueryContext(world, get_organisation_slug(world, request), eval_time)
+    context = QueryContext(world, get_organisation_slug(world, request), eval_time, _get_clock_offset(world))
     try:
         tree = parse_expression(expression)
-        if isinstance(tree, Selector) and tree.window:
+        if isinstance(tree, Subquery) or (isinstance(tree, Selector) and tree.window):
             return "matrix", evaluate_range(tree, context)
         result = evaluate(tree, context)
     except ParseError as error:
@@ -155,7 +155,7 @@ def _format_sample_value(value: float) -> str:
         return "NaN"
     if math.isinf(value):
         return "+Inf" if value > 0 else "-Inf"
-    return f"{value:.12g}"
+    return f"{value:.13g}"
 
 
 def success_response(world: World, data: object) -> Response:

@@ -3,16 +3,24 @@
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from apps.providers.simulation.organisations import get_organisation
-from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
+from apps.providers.simulation.site_metrics import HOUR, MINUTE, MinuteStats, compute_minute, is_silenced
 from apps.providers.simulation.world import World
 
-SECONDS_PER_DAY = 86_400
+COUNTER_VALUE_AT_ORIGIN = 10_000_000
 BUCKETS = (0.05, 0.1, 0.2, 0.3, 0.5, 0.75, 1.0, 2.5, math.inf)  # seconds
 P95_QUANTILE = 0.95
+
+
+@dataclass(frozen=True)
+class Series:
+    """A series' labels, including its name, and a counter's per-minute `increment`. `up` has none."""
+
+    labels: dict[str, str]
+    increment: Callable[[MinuteStats], float] | None = None
 
 
 @dataclass(frozen=True)
@@ -22,29 +30,47 @@ class QueryContext:
     world: World
     slug: str
     timestamp: float
+    clock_offset: float = 0.0  # the simulated clock's lead over the client's
+    minutes: dict[int, MinuteStats] = field(default_factory=dict)  # a cache for one query
 
-    def shifted_back(self, seconds: float) -> "QueryContext":
-        """Return the same context `seconds` earlier."""
-        return QueryContext(self.world, self.slug, self.timestamp - seconds)
+    def list_scrape_times(self, offset_seconds: float, range_seconds: float) -> list[int]:
+        """Return the times of the scrapes in a range, oldest first. As in Prometheus 3, it excludes its start."""
+        interval = self.world.settings("prometheus")["scrape_seconds"]
+        end = self.timestamp - offset_seconds
+        first_scrape = (int((end - range_seconds) // interval) + 1) * interval
+        return list(range(first_scrape, int(min(end, self.world.now())) + 1, interval))
 
-    def get_window_minutes(self, window_seconds: float) -> list[MinuteStats]:
-        """Return the complete minutes in the window that ends at this instant."""
-        until = self.timestamp // 60 * 60
-        return list(iter_minutes(self.world, self.slug, until - window_seconds, until))
+    def has_sample(self, series: Series, scraped_at: int) -> bool:
+        """Return False if the scrape failed, or if the restarted site had not yet created the series."""
+        if series.increment is None:
+            return True
+        if is_silenced(self.world, self.slug, scraped_at):
+            return False
+        return not self._has_restarted(scraped_at) or self.get_value(series, scraped_at) > 0
 
-    def get_minutes_since_midnight(self) -> list[MinuteStats]:
-        """Return every complete minute since midnight, when the counters reset."""
-        minute_start = self.timestamp // 60 * 60
-        return self.get_window_minutes(minute_start % SECONDS_PER_DAY)
+    def get_value(self, series: Series, scraped_at: int) -> float:
+        """Return the value that a scrape read."""
+        if series.increment is None:
+            return float(not is_silenced(self.world, self.slug, scraped_at))
+        if self._has_restarted(scraped_at):
+            return self._sum(series.increment, self.world.settings("prometheus")["restarted_at"], scraped_at)
+        # Count from a recent instant, because adding up the site's whole history would be slow.
+        origin = self.timestamp // HOUR * HOUR
+        growth = self._sum(series.increment, origin, scraped_at) - self._sum(series.increment, scraped_at, origin)
+        return COUNTER_VALUE_AT_ORIGIN + growth
 
+    def _has_restarted(self, timestamp: float) -> bool:
+        return bool(0 < self.world.settings("prometheus")["restarted_at"] <= timestamp)
 
-@dataclass(frozen=True)
-class Series:
-    """A series' labels, including its name, and either a per-minute counter `increment` or a `gauge_value`."""
-
-    labels: dict[str, str]
-    increment: Callable[[MinuteStats], float]
-    gauge_value: float | None = None
+    def _sum(self, increment: Callable[[MinuteStats], float], since: float, until: float) -> float:
+        """Return a counter's growth in a period, or 0 if the period is empty. Each minute's traffic is even."""
+        total = 0.0
+        for start in range(int(since // MINUTE) * MINUTE, math.ceil(until), MINUTE):
+            if start not in self.minutes:
+                self.minutes[start] = compute_minute(self.world, self.slug, start)
+            seconds = max(min(until, start + MINUTE) - max(since, start), 0)
+            total += increment(self.minutes[start]) * seconds / MINUTE
+        return total
 
 
 def iter_series(context: QueryContext) -> Iterator[Series]:
@@ -54,7 +80,7 @@ def iter_series(context: QueryContext) -> Iterator[Series]:
     """
     service = get_organisation(context.slug).project_name
     common_labels = {"job": service, "service": service, "instance": f"{service}:8080"}
-    yield Series({"__name__": "up", **common_labels}, increment=lambda minute: 0.0, gauge_value=1.0)
+    yield Series({"__name__": "up", **common_labels})
 
     status_label = context.world.settings("prometheus")["status_label"]
     for code, increment in (("200", _count_successes), ("500", _count_failures)):
