@@ -1,0 +1,81 @@
+"""Starts an empty portal, and uses its REST API as a team and its pipeline would."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.acceptance.client import PortalApi
+from tests.acceptance.instance import ENGINE_TIMINGS, PortalInstance, build_token_command
+from tests.benchmarks.faulty_releases.application import ACCOUNT, CART, HOME, PRODUCTS
+from tests.benchmarks.faulty_releases.servers import Site
+
+ORGANISATION, USER, ENVIRONMENT = "shops", "operator@shops.example", "production"
+# The answers to the set-up questions, which are the same for every service. The busiest route is not listed.
+WARM_UP_SECONDS = 60
+MONITORING = {"paths": [HOME, PRODUCTS, CART, ACCOUNT], "warm_up_seconds": WARM_UP_SECONDS}
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """A deployment's verification result."""
+
+    state: str
+    reason: str
+    coverage: str
+
+
+@dataclass(frozen=True)
+class Portal:
+    api: PortalApi
+    prometheus_url: str
+    window_minutes: int
+
+    def add_service(self, site: Site, hosting_connection_id: str | None) -> None:
+        """Create a service with a public URL, a Prometheus connection and the monitoring definition."""
+        prometheus = {
+            "name": f"Prometheus for {site.name}",
+            "provider": "prometheus",
+            "base_url": self.prometheus_url,
+            "settings": {"selector": f'service="{site.name}"'},
+        }
+        connections = {"metrics": self.api.post("/connections", prometheus).expect_status(201)["id"]}
+        if hosting_connection_id:
+            connections["hosting"] = hosting_connection_id
+        self.api.post("/services", {"slug": site.name, "name": site.name}).expect_status(201)
+        path = f"/services/{site.name}/environments"
+        body = {"name": ENVIRONMENT, "kind": "production", "public_url": site.public_url, "connections": connections}
+        self.api.post(path, body).expect_status(201)
+        changes = {"verification_minutes": self.window_minutes, "monitoring": MONITORING}
+        self.api.request("PATCH", f"{path}/{ENVIRONMENT}", json=changes).expect_status(200)
+
+    def register_deployment(self, site: Site, version: str) -> None:
+        body = {"service": site.name, "environment": ENVIRONMENT, "reference": version, "version": version}
+        self.api.post("/deployments", body).expect_status(201)
+
+    def get_verdict(self, site: Site, version: str) -> Verdict:
+        response = self.api.get("/verification", service=site.name, environment=ENVIRONMENT, version=version)
+        verification = response.expect_status(200)["verification"]
+        return Verdict(verification["state"], verification["reason"], verification.get("coverage") or "")
+
+
+@contextmanager
+def run_portal(directory: Path, port: int) -> Iterator[PortalApi]:
+    """Run `bin/up` with default settings and a new data directory, and yield an administrator's API client."""
+    instance = PortalInstance(directory, port_count=0)
+    instance.port, instance.url = port, f"http://127.0.0.1:{port}"
+    instance.env = {name: value for name, value in instance.env.items() if name not in ENGINE_TIMINGS}
+    instance.env["OUTBOUND_ALLOW"] = "127.0.0.1/32"
+    try:
+        instance.start()
+        instance.run_command("organisation", "create", ORGANISATION, "--name", "Shops", "--admin", f"first-{USER}")
+        options = ["--organisation", ORGANISATION, "--password-stdin", "--role", "admin", "technical-lead"]
+        instance.run_command("person", "create", USER, *options, stdin_text="correct horse battery staple")
+        token = instance.run_command(*build_token_command(USER, ORGANISATION, ["read", "write", "admin"]))
+        api = instance.make_client(USER, token)
+        api.retries_rate_limit = True
+        yield api
+    finally:
+        instance.stop()

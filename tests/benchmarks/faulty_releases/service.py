@@ -1,0 +1,106 @@
+"""Runs one scenario: deploys its two releases, sends visitors, and waits for the portal's verdicts."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import signal
+import sys
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import asdict, dataclass, replace
+
+from rollback_portal.instance.processes import build_parent_death_hook
+from tests.benchmarks.faulty_releases import application
+from tests.benchmarks.faulty_releases.portal import WARM_UP_SECONDS, Portal, Verdict
+from tests.benchmarks.faulty_releases.scenarios import Release, Scenario
+from tests.benchmarks.faulty_releases.servers import Site, Varnish
+from tests.benchmarks.faulty_releases.visitors import Visitors
+from tests.benchmarks.faulty_releases.workers import WorkerProject
+
+BASELINE_VERSION, CANDIDATE_VERSION = "v1.0.0", "v2.0.0"
+SWITCH_GAP_SECONDS, POLL_SECONDS = 2, 12
+MAX_WINDOWS, MAX_EXTRA_SECONDS = 3, 300  # the portal may extend a window, and then wait for late metrics
+
+
+@dataclass(frozen=True)
+class Observation:
+    """A deployment and its verdict, with Unix times. The verdict is `pending` if the portal reached none in time."""
+
+    deployed_at: float
+    decided_at: float
+    verdict: Verdict
+
+
+class Service:
+    """The running shop of one scenario."""
+
+    def __init__(self, scenario: Scenario, site: Site, varnish: Varnish, worker: WorkerProject | None, seed: int):
+        self.scenario, self.site, self.varnish, self.worker = scenario, site, varnish, worker
+        self.seed = f"{seed}/{scenario.name}"
+        self.visitors = Visitors(site.proxy_port)
+
+    async def observe_baseline(self, portal: Portal, hosting_id: str | None, history_seconds: float) -> Observation:
+        """Start the baseline, add the service to the portal after `history_seconds`, and wait for the verdict."""
+        async with self._deploy(self.scenario.baseline, BASELINE_VERSION):
+            await asyncio.sleep(history_seconds)
+            await asyncio.to_thread(portal.add_service, self.site, hosting_id)
+            return await self._observe(portal, BASELINE_VERSION)
+
+    async def observe_candidate(self, portal: Portal) -> Observation:
+        """Deploy the candidate, and keep it live until it has a verdict and visitors have seen a whole window."""
+        release = self.scenario.candidate
+        async with self._deploy(release, CANDIDATE_VERSION):
+            if self.worker:
+                await asyncio.to_thread(self.worker.deploy, CANDIDATE_VERSION, crashes=release.worker_crashes)
+            observation = await self._observe(portal, CANDIDATE_VERSION)
+            await asyncio.sleep(observation.deployed_at + WARM_UP_SECONDS + 60 * portal.window_minutes - time.time())
+        return observation
+
+    @asynccontextmanager
+    async def _deploy(self, release: Release, version: str) -> AsyncIterator[None]:
+        """Serve a release and its visitors, who first meet a short gap without a web process."""
+        async with asyncio.TaskGroup() as tasks:
+            browsing = tasks.create_task(self.visitors.browse(release.traffic, f"{self.seed}/{version}/visitors"))
+            await asyncio.sleep(SWITCH_GAP_SECONDS)
+            serving = tasks.create_task(self._supervise(release, version))
+            if release.purges_cache:
+                await asyncio.to_thread(self.varnish.purge, self.site)
+            yield
+            browsing.cancel()
+            serving.cancel()
+
+    async def _supervise(self, release: Release, version: str) -> None:
+        """Run the web process until cancelled, killing and restarting it as the release specifies."""
+        behaviour, crash = release.behaviour, release.crash
+        if self.worker:
+            behaviour = replace(behaviour, worker_heartbeat_path=str(self.worker.heartbeat_path))
+        arguments = [str(self.site.application_port), f"{self.seed}/{version}", json.dumps(asdict(behaviour))]
+        while True:
+            process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-I", "-S", application.__file__, *arguments),
+                preexec_fn=build_parent_death_hook(signal.SIGKILL),
+            )
+            try:
+                with suppress(TimeoutError):
+                    exit_status = await asyncio.wait_for(process.wait(), crash.uptime_seconds if crash else None)
+                    raise RuntimeError(f"The application of {self.site.name} exited with {exit_status}.")
+            finally:
+                with suppress(ProcessLookupError):
+                    process.kill()
+                await process.wait()
+            if crash.downtime_seconds is None:
+                return
+            await asyncio.sleep(crash.downtime_seconds)
+            crash = crash if crash.repeats else None
+
+    async def _observe(self, portal: Portal, version: str) -> Observation:
+        deployed_at = time.time()
+        deadline = deployed_at + MAX_WINDOWS * 60 * portal.window_minutes + MAX_EXTRA_SECONDS
+        await asyncio.to_thread(portal.register_deployment, self.site, version)
+        while True:
+            await asyncio.sleep(POLL_SECONDS)
+            verdict = await asyncio.to_thread(portal.get_verdict, self.site, version)
+            if verdict.state != "pending" or time.time() > deadline:
+                return Observation(deployed_at, time.time(), verdict)

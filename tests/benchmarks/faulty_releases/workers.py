@@ -1,0 +1,73 @@
+"""Runs a service's background worker with Compose on a private Docker Engine, which the portal reads via a runner."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+
+from tests.acceptance.client import PortalApi
+from tests.benchmarks.faulty_releases.portal import ENVIRONMENT
+from tests.compose.engine import PrivateEngine, run_daemon
+from tests.compose.shell import read_tail, run
+from tests.instance.watching import eventually
+from tests.runners.docker.host import TeamProject
+
+WORKING_SCRIPT = "trap exit TERM; while /busybox touch /shared/heartbeat; do /busybox sleep 2; done"
+CRASHING_SCRIPT = "/busybox sleep 5; exit 1"
+
+
+@dataclass(frozen=True)
+class WorkerProject:
+    """A Compose project. Its `web` container idles, because visitors cannot reach the engine's network namespace."""
+
+    project: TeamProject
+
+    @classmethod
+    def create(cls, engine: PrivateEngine, directory: Path) -> WorkerProject:
+        (directory / "shared").mkdir(parents=True)
+        return cls(TeamProject(engine, directory))
+
+    @property
+    def heartbeat_path(self) -> Path:
+        """The file that the worker touches while it processes orders."""
+        return self.project.directory / "shared" / "heartbeat"
+
+    def deploy(self, version: str, *, crashes: bool) -> None:
+        image = f"{self.project.directory.name}:{version}"
+        self.project.import_image(image, version)
+        web = {"image": image, "network_mode": "host", "restart": "unless-stopped"}
+        entrypoint = ["/busybox", "sh", "-c", CRASHING_SCRIPT if crashes else WORKING_SCRIPT]
+        worker = {**web, "entrypoint": entrypoint, "volumes": [f"{self.heartbeat_path.parent}:/shared"]}
+        self.project.write_services(web=web, worker=worker)
+        self.project.docker("compose", "up", "--detach")
+
+
+@contextmanager
+def run_runner(api: PortalApi, workers: dict[str, WorkerProject], directory: Path) -> Iterator[dict[str, str]]:
+    """Download, enrol and run a runner for the services' projects. Yield their hosting connection IDs by service."""
+    environments = [f"{name}/{ENVIRONMENT}" for name in workers]
+    runner = api.post("/runners", {"name": "docker-host", "environments": environments}).expect_status(201)
+    zipapp_path, config_path, log_path = (directory / f"runner.{suffix}" for suffix in ("pyz", "toml", "log"))
+    zipapp_path.write_bytes(httpx.get(f"{api.url}/runner.pyz", timeout=60, trust_env=False).raise_for_status().content)
+    config_path.touch(0o600)
+    config_path.write_text("".join(_format_target(name, worker.project) for name, worker in workers.items()))
+    command, state_option = [sys.executable, "-I", "-S", str(zipapp_path)], f"--state-dir={directory / 'runner'}"
+    run([*command, "enrol", f"--url={api.url}", state_option], stdin=runner["enrolment_token"])
+    with run_daemon([*command, "run", f"--config={config_path}", state_option], log_path) as process:
+        eventually(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
+        assert process.poll() is None, read_tail(log_path)
+        connection_ids = {}
+        for name in workers:
+            connection = {"name": name, "provider": "compose", "runner": runner["id"], "settings": {"target": name}}
+            connection_ids[name] = api.post("/connections", connection).expect_status(201)["id"]
+        yield connection_ids
+
+
+def _format_target(name: str, project: TeamProject) -> str:
+    variables = f'{{DOCKER_HOST = "{project.engine.docker_host}"}}'
+    return f'[compose.{name}]\ndirectory = "{project.directory}"\nset = {variables}\n'
