@@ -23,7 +23,7 @@ from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.releases.verdicts import build_has_verdict_filter
-from apps.deployments.verification import VerificationState
+from apps.deployments.verification import HAS_FAILED_VERIFICATION
 from apps.health.readings import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
@@ -167,9 +167,10 @@ class Overview:
 @database_function(Environment, IntegerField())
 def _build_stored_rank() -> Case:
     """Return an expression for an environment's urgency on the overview, from its live release and readiness."""
-    has_failed = Q(verification_state=VerificationState.FAILED)
     is_rolled_back_or_known_bad = build_has_verdict_filter()
-    bad_live_release = Deployment.objects.filter(has_failed | is_rolled_back_or_known_bad, pk=OuterRef("live"))
+    bad_live_release = Deployment.objects.filter(
+        HAS_FAILED_VERIFICATION | is_rolled_back_or_known_bad, pk=OuterRef("live")
+    )
     suspected_releases = Incident.objects.active().filter(drill__isnull=True).values("suspect__release")
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),

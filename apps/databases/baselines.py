@@ -16,7 +16,6 @@ from apps.databases.models import BaselineStatus, SchemaBaseline
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.targets.candidates import list_targets
-from apps.deployments.verification import VerificationState
 from apps.incidents.models import Incident
 
 MAX_GO_LIVE_DELAY = timedelta(minutes=2)
@@ -132,7 +131,7 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
     newer_deployments = newer_deployments.exclude(confirmed=False)  # the hosting provider does not list those
 
     # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
-    has_failed = live.verification_state == VerificationState.FAILED and not live.good
+    has_failed = live.has_failed_verification and not live.good
     return LiveState(
         age=now - first_live_at,
         has_newer_release=newer_deployments.exists(),

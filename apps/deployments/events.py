@@ -75,6 +75,10 @@ LOCAL_ROLLBACK_REPORTED = register_event_kind(
 ROLLOUT_STALLED = register_event_kind(
     "deployment.rollout_stalled", "The rollout of {version} to {service} {environment} is stuck. {reason}"
 )
+VERIFICATION_REQUESTED = register_event_kind(
+    "deployment.verification_requested",
+    "{actor} requested another verification of {version} in {service} {environment}: {reason}",
+)
 VERIFIED = register_event_kind("release.verified", "{version} was verified in {service} {environment}. {reason}")
 VERIFICATION_FAILED = register_event_kind(
     "release.verification_failed", "{version} failed verification in {service} {environment}. {reason}"

@@ -36,6 +36,7 @@ class ImageState(models.TextChoices):
     PRESENT = "present"
 
 
+CONCLUSIVE_STATES = (ImageState.PRESENT, ImageState.INCOMPLETE, ImageState.MISSING)  # of a lookup
 SUMMARIES = {
     ImageState.MISSING: "The image {image} is missing from its registry.",
     ImageState.MISSING_BUT_RUNNING: "The image {image} is missing from its registry, so new nodes cannot start it.",
@@ -82,12 +83,20 @@ class ImageReport:
         return cls(**fields)
 
 
+@dataclass(frozen=True)
+class ImageFinding:
+    """What a registry said about an image, and when."""
+
+    state: ImageState
+    checked_at: datetime
+
+
 class DeploymentImageFields(models.Model):
     """A deployment's images. `targets.image_checks` writes every field."""
 
     images = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # of `ContainerImage`
     stored_image_report = models.JSONField(null=True)  # read `image_report`
-    image_missing_until = models.DateTimeField(null=True)  # when a `MISSING` result becomes too old to count
+    image_missing_until = models.DateTimeField(null=True)  # when a `MISSING` result stops blocking rollbacks
     next_image_check_at = models.DateTimeField(null=True, db_index=True)  # null while its images are not monitored
 
     class Meta:
@@ -97,6 +106,11 @@ class DeploymentImageFields(models.Model):
     def has_missing_image(self) -> bool:
         """Whether a recent check found an image missing. Mirrors `HAS_MISSING_IMAGE`."""
         return self.image_missing_until is not None and self.image_missing_until > timezone.now()
+
+    @property
+    def had_missing_image(self) -> bool:
+        """Whether the last conclusive check found an image missing, however long ago."""
+        return self.image_missing_until is not None
 
     @property
     def image_report(self) -> ImageReport | None:
@@ -117,7 +131,8 @@ class RegistryImage(OrganisationRow):
     """The latest lookup of an image through one connection, or anonymously. Environments share it until it expires.
 
     `digest` and `children` are from the last manifest that was seen, and `former_digests` from earlier ones. No request
-    is sent to the registry through the same connection before `retry_at`.
+    is sent to the registry through the same connection before `retry_at`. A lookup that fails keeps the last conclusive
+    result in `conclusive_state` and `conclusive_at`.
     """
 
     connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
@@ -131,6 +146,8 @@ class RegistryImage(OrganisationRow):
     checked_at = models.DateTimeField()
     expires_at = models.DateTimeField()
     retry_at = models.DateTimeField(null=True)
+    conclusive_state = models.CharField(max_length=20, blank=True, default="", db_default="")  # read `finding`
+    conclusive_at = models.DateTimeField(null=True)
 
     class Meta:
         constraints = [
@@ -147,6 +164,17 @@ class RegistryImage(OrganisationRow):
     def __str__(self) -> str:
         return self.name
 
+    @property
+    def finding(self) -> ImageFinding | None:
+        """The result of the last conclusive lookup, or None if there has been none."""
+        if self.state in CONCLUSIVE_STATES:
+            return ImageFinding(ImageState(self.state), self.checked_at)
+        return ImageFinding(ImageState(self.conclusive_state), self.conclusive_at) if self.conclusive_at else None
+
+    def resolves_to_other_than(self, digest: str) -> bool:
+        """Return True if the name is known to resolve to another image than the one with this digest."""
+        return bool(digest and self.digest) and digest not in (self.digest, *self.children)
+
     def has_moved_from(self, digest: str) -> bool:
         """Return True if the name was seen to resolve to this digest, and now resolves to another."""
-        return digest in self.former_digests and digest not in (self.digest, *self.children)
+        return digest in self.former_digests and self.resolves_to_other_than(digest)

@@ -331,9 +331,10 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     verification_reason = models.TextField(blank=True, default="", db_default="")
     verification_coverage = models.CharField(max_length=100, blank=True, default="", db_default="")  # of the last pass
     verification_attempt = models.PositiveIntegerField(default=0, db_default=0)  # a change restarts the observation
-    # The state above is that of the latest attempt. These two outlast an attempt that is pending or finds nothing.
+    # The state above is that of the latest attempt. These outlast an attempt that is pending or finds nothing.
     passed_verification = models.BooleanField(default=False, db_default=False)  # and nothing was found against it since
     adverse_evidence_at = models.DateTimeField(null=True)  # it looked faulty, but not conclusively; a pass clears this
+    failed_previous_attempt = models.BooleanField(default=False, db_default=False)  # applies only while pending
     preview_reviewed = models.BooleanField(null=True)
     flags = ArrayField(models.CharField(max_length=100), default=list)
     migrations = models.JSONField(default=list)
@@ -401,6 +402,20 @@ class Deployment(DeploymentImageFields, OrganisationRow):
             return Verification(VerificationState.PENDING, "Not observed live yet.")
         # It went live, but its health was never checked.
         return Verification(VerificationState.INCONCLUSIVE, "Not observed while it was live.")
+
+    @property
+    def has_passed_verification(self) -> bool:
+        """Whether it passed, and no later attempt found anything against it. Mirrors `HAS_PASSED_VERIFICATION`."""
+        if self.verification_state in (VerificationState.PENDING, VerificationState.INCONCLUSIVE):
+            return self.passed_verification
+        return self.verification_state == VerificationState.VERIFIED
+
+    @property
+    def has_failed_verification(self) -> bool:
+        """Whether it failed, and no later attempt has passed. Mirrors `HAS_FAILED_VERIFICATION`."""
+        if self.verification_state == VerificationState.PENDING:
+            return self.failed_previous_attempt
+        return self.verification_state == VerificationState.FAILED
 
     @property
     def has_migration_report(self) -> bool:

@@ -20,7 +20,7 @@ from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.targets.availability import Availability, get_stored_availability
 from apps.deployments.targets.candidates import MAX_RECENT_TARGETS
 from apps.deployments.targets.eligibility import (
-    VERDICT_STATUSES,
+    FAULTY_STATUSES,
     Eligibility,
     TargetStatus,
     annotate_eligibility,
@@ -30,7 +30,6 @@ from apps.deployments.targets.eligibility import (
 )
 from apps.deployments.targets.staleness import annotate_releases_behind, describe_staleness
 
-FAULTY_STATUSES = (*VERDICT_STATUSES, TargetStatus.INCIDENT_CAUSE, TargetStatus.VERIFICATION_FAILED)
 LARGE_DEPLOYMENT_FIELDS = ("flags", "migrations", "env_changes", "variables", "losses")
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from datetime import datetime
 from typing import Any
 
@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments import events, permissions, validation
+from apps.deployments import events, permissions, registration_rules, validation
 from apps.deployments.archive_guard import require_locked_active
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
@@ -32,40 +32,14 @@ from apps.deployments.production.live_release import (
 from apps.deployments.production.live_sync import apply_host_report, has_fresh_host_report
 from apps.deployments.production.matching import Identity
 from apps.deployments.production.release_changes import apply_registered_change, mark_if_registered_as_rebuild
+from apps.deployments.production.reverification import verify_redeployment
+from apps.deployments.registration_rules import Registration
 from apps.deployments.releases.linking import link_deployment
 from apps.deployments.releases.names import parse_name
-from apps.deployments.validation import StoredMigration
-from apps.deployments.versions import is_same_version, list_spellings
+from apps.deployments.versions import list_spellings
 from apps.timeline.audit_log import record_event
 
 HOST_TIMEOUT_SECONDS = 5.0
-DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "losses", "playbook")
-AMENDABLE_FIELDS = frozenset({"good", "migrations", "migrations_reported"})
-
-
-@dataclass(frozen=True)
-class Registration:
-    """The validated arguments of `register_deployment`, named after the fields of `Deployment`."""
-
-    reference: str
-    version: str
-    commit: str
-    image_digest: str
-    author: str
-    summary: str
-    deployed_at: datetime
-    good: bool | None
-    preview_reviewed: bool | None
-    flags: list[str]
-    migrations: list[StoredMigration]
-    migrations_reported: bool
-    env_changes: list[str | dict[str, str]]
-    losses: list[str]
-    playbook: str
-
-    @property
-    def identity(self) -> Identity:
-        return Identity(self.reference, self.version, self.commit, self.image_digest)
 
 
 def poll_and_register(environment: Environment, *, by: Actor, **fields: Any) -> Deployment:
@@ -132,22 +106,25 @@ def register_deployment(
         reference=validation.clean_name(reference, "reference", limit=200) if reference.strip() else "",
     )
     successful_report = report if report and not report.problem else None
-    return _store_registration(environment, registration, successful_report, by)
+    return _store_registration(environment, registration, successful_report, by, has_time=deployed_at is not None)
 
 
 def _store_registration(
-    environment: Environment, registration: Registration, report: HostReport | None, by: Actor
+    environment: Environment, registration: Registration, report: HostReport | None, by: Actor, *, has_time: bool
 ) -> Deployment:
     """Create or update the registration's deployment, update the live release and write the audit event."""
     deployment = _find_deployment(environment, registration, report)
     # An amendment adds migrations or a good/bad status to an earlier registration. Check before merging the two.
-    is_amendment = deployment is not None and _is_amendment(deployment, registration)
+    is_amendment = deployment is not None and registration_rules.is_amendment(deployment, registration)
     if deployment is None:
         deployment = _create_registered_deployment(environment, registration, report)
     else:
-        is_updated = _add_registration(environment, deployment, registration)
+        is_new_attempt = registration_rules.is_new_attempt(environment, deployment, registration, has_time=has_time)
+        is_updated = _add_registration(environment, deployment, registration, is_new_attempt=is_new_attempt)
         if not is_updated:  # a duplicate registration
             return deployment
+        if is_new_attempt:
+            verify_redeployment(deployment, by=by)
 
     link_deployment(deployment)
     mark_if_registered_as_rebuild(environment, deployment)
@@ -291,29 +268,27 @@ def _create_registered_deployment(
     return deployment
 
 
-def _is_same_release(deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration describes the release that its matched deployment has."""
-    if deployment.discovered:  # known only from polling, so there is no earlier registration to contradict
-        return True
-    if registration.identity.is_repeat_of(Identity.from_deployment(deployment)):
-        return True
-    # For a deployment that the provider lists, the version is enough: its commit may differ from the one CI reports.
-    return bool(deployment.confirmed) and is_same_version(registration.version, deployment.version)
-
-
-def _add_registration(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
+def _add_registration(
+    environment: Environment, deployment: Deployment, registration: Registration, *, is_new_attempt: bool
+) -> bool:
     """Merge a registration into an existing deployment. Return False if it is a duplicate that adds nothing.
 
     Raises ApplicationError for a duplicate that names the deployment by its `reference`, the provider's ID for it.
     """
     deployment.environment = environment
     is_first_registration = deployment.discovered  # until now, it was known only from polling
-    updates = _get_updates(deployment, registration) if _is_same_release(deployment, registration) else {}
+    updates = (
+        registration_rules.get_updates(deployment, registration)
+        if registration_rules.is_same_release(deployment, registration)
+        else {}
+    )
 
     existing_references = [deployment.reference, *deployment.aliases]
     has_new_reference = bool(registration.reference) and registration.reference not in existing_references
     adds_details = is_first_registration or bool(updates) or has_new_reference
-    if not adds_details and not _is_redeployment(environment, deployment, registration):
+    if not (
+        adds_details or is_new_attempt or registration_rules.is_redeployment(environment, deployment, registration)
+    ):
         if registration.reference == deployment.reference:
             raise _build_duplicate_error(environment, registration.reference)
         # After that error, clients up to 0.5.0 look the deployment up by its reference, which fails for an alias.
@@ -329,73 +304,6 @@ def _add_registration(environment: Environment, deployment: Deployment, registra
     deployment.registered_at = timezone.now()
     deployment.save(update_fields=[*updates, "aliases", "discovered", "registered_at"])
     return True
-
-
-def _get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
-    """Return the deployment fields that the registration changes.
-
-    The first registration takes precedence over what polling found. Later ones do not overwrite descriptive fields.
-    """
-    is_first_registration = deployment.discovered  # until now, it was known only from polling
-    values: dict[str, object] = {}
-    for name in DESCRIPTIVE_FIELDS:
-        new_value = getattr(registration, name)
-        may_overwrite = is_first_registration or not getattr(deployment, name)
-        if new_value and may_overwrite:
-            values[name] = new_value
-
-    if is_first_registration:
-        values["version"] = registration.version
-    if is_first_registration and not deployment.confirmed:
-        # It was detected at the public URL and never listed by the provider, so the stored time is only a guess.
-        values["deployed_at"] = registration.deployed_at
-    completes_stored_commit = registration.commit.startswith(deployment.commit)  # which may be empty or abbreviated
-    if completes_stored_commit:
-        values["commit"] = registration.commit
-    values["image_digest"] = deployment.image_digest or registration.image_digest
-
-    if registration.migrations_reported and not deployment.has_migration_report:
-        values.update(migrations=registration.migrations, migrations_reported=True)
-    else:  # the list of migrations stays, but missing steps to revert them may be added
-        values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
-    # `good` is True, False or None (unknown). A registration may fill it in or set it to False, but not clear False.
-    if deployment.good is None or registration.good is False:
-        values["good"] = registration.good
-    if deployment.preview_reviewed is None:
-        values["preview_reviewed"] = registration.preview_reviewed
-    return {name: value for name, value in values.items() if value != getattr(deployment, name)}
-
-
-def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:
-    """Return the stored migrations, with the reported compensating steps for those that have none."""
-    steps_by_id = {migration["id"]: migration["down"] for migration in reported if migration["down"]}
-    migrations = []
-    for migration in stored:
-        reported_step = steps_by_id.get(migration["id"])
-        if reported_step and not migration.get("down"):
-            migrations.append(migration | {"down": reported_step})
-        else:
-            migrations.append(migration)
-    return migrations
-
-
-def _is_amendment(deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration adds a good or bad status, or migrations, to an earlier registration."""
-    if deployment.discovered:  # found by polling, so there is no earlier registration
-        return False
-    return any(name in AMENDABLE_FIELDS for name in _get_updates(deployment, registration))
-
-
-def _is_redeployment(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration reports that the deployment went live again, rather than being a duplicate."""
-    is_live = environment.live_id == deployment.pk
-    if not is_live:  # a later time means that it is being deployed again
-        return registration.deployed_at > deployment.deployed_at
-    # It is live. Check whether that happened after its last registration, which only the hosting provider can tell.
-    if not deployment.confirmed or deployment.went_live_at is None:
-        return False
-    registered_at = deployment.registered_at or deployment.created_at
-    return deployment.went_live_at > registered_at
 
 
 def _update_live_release(

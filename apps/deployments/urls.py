@@ -30,6 +30,11 @@ urlpatterns = [
         services.create_verdict,
         name="update_status",
     ),
+    path(
+        "services/<slug:slug>/<slug:name>/deployments/<uuid:deployment_id>/verification-attempts/",
+        services.verify_deployment,
+        name="verify_deployment",
+    ),
     path("services/<slug:slug>/<slug:name>/redeployments/", redeployments.redeployment_list, name="redeployments"),
     path("services/<slug:slug>/<slug:name>/reservation/", reservations.reserve_environment, name="reserve"),
     path(

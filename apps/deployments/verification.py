@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from django.db import models
+from django.db.models import Q
 
 DEFAULT_VERIFICATION_MINUTES = 30
 MAX_VERIFICATION_MINUTES = 24 * 60
@@ -21,6 +22,15 @@ class VerificationState(models.TextChoices):
     INCONCLUSIVE = "inconclusive"
 
 
+# A pass or a failure stands until another attempt replaces it. `Deployment` has a property for each of these filters.
+HAS_PASSED_VERIFICATION = Q(verification_state=VerificationState.VERIFIED) | Q(
+    passed_verification=True, verification_state__in=[VerificationState.PENDING, VerificationState.INCONCLUSIVE]
+)
+HAS_FAILED_VERIFICATION = Q(verification_state=VerificationState.FAILED) | Q(
+    failed_previous_attempt=True, verification_state=VerificationState.PENDING
+)
+
+
 @dataclass(frozen=True)
 class Verification:
     """A deployment's verification state, and a sentence with the figures behind it.
@@ -31,3 +41,8 @@ class Verification:
     state: VerificationState
     reason: str
     coverage: str = ""
+
+
+def add_coverage(label: str, coverage: str) -> str:
+    """Return a label such as "Verified: home page only", or `label` alone if the coverage is unknown."""
+    return f"{label}: {coverage}" if coverage else label

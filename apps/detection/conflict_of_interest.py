@@ -17,6 +17,7 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment
+from apps.detection.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.measurement import get_counted_reports
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState
@@ -49,7 +50,12 @@ def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerS
 def find_involved_in_verification(watch: Watch) -> dict[str, str]:
     """Return the people who could have caused a release to fail verification, like `find_involved_people`."""
     editor_ids = _list_recent_editors(watch.environment, METRIC_ROLES)
-    return {**find_watch_authors(watch), **_first_action_by_person({EDITOR_ACTION: editor_ids})}
+    people_by_action = {EDITOR_ACTION: editor_ids}
+    if failure := find_first_live_failure(watch.environment):
+        requests = filter_events(failure.deployment, deployment_events.VERIFICATION_REQUESTED)
+        recent_requests = requests.filter(occurred_at__range=(failure.failed_at - CHANGE_LOOKBACK, failure.failed_at))
+        people_by_action["requested the verification"] = recent_requests.values_list("actor", flat=True)
+    return {**find_watch_authors(watch), **_first_action_by_person(people_by_action)}
 
 
 def find_watch_authors(watch: Watch) -> dict[str, str]:

@@ -9,7 +9,7 @@ from functools import partial
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Max, QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils.text import Truncator
@@ -18,11 +18,10 @@ from apps.core.hooks import RequiredHook
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.targets.candidates import resolve_target
-from apps.deployments.verification import VerificationState
 from apps.detection.models import Watch
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.event_kinds import EventKind
+from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
 MAX_TITLE_LENGTH = 200
@@ -36,6 +35,11 @@ class VerificationFailure:
     deployment: Deployment
     event_id: UUID
     failed_at: datetime
+    reason: str
+
+    @classmethod
+    def from_event(cls, deployment: Deployment, event: Event) -> VerificationFailure:
+        return cls(deployment, event.pk, event.occurred_at, ReasonDetails.parse(event.details).reason)
 
     @property
     def title(self) -> str:
@@ -46,7 +50,7 @@ class VerificationFailure:
     @property
     def summary(self) -> str:
         """The figures behind the verdict."""
-        return Truncator(self.deployment.verification_reason).chars(MAX_SUMMARY_LENGTH)
+        return Truncator(self.reason).chars(MAX_SUMMARY_LENGTH)
 
     @property
     def path(self) -> str:
@@ -82,11 +86,11 @@ def handle_failure(deployment: Deployment) -> None:
 
 
 def find_failure(deployment: Deployment) -> VerificationFailure | None:
-    """Return the deployment's latest verification failure, or None (without a query) unless its state is failed."""
-    if deployment.verification_state != VerificationState.FAILED:
+    """Return the deployment's latest verification failure, or None (without a query) if none stands."""
+    if not deployment.has_failed_verification:
         return None
     event = filter_events(deployment, events.VERIFICATION_FAILED).order_by("-occurred_at").first()
-    return VerificationFailure(deployment, event.pk, event.occurred_at) if event else None
+    return VerificationFailure.from_event(deployment, event) if event else None
 
 
 def find_live_failure(environment: Environment) -> VerificationFailure | None:
@@ -97,6 +101,24 @@ def find_live_failure(environment: Environment) -> VerificationFailure | None:
     later_good_marks = filter_events(failure.deployment, events.MARKED_GOOD).filter(occurred_at__gt=failure.failed_at)
     is_overruled = failure.deployment.good and later_good_marks.exists()
     return None if is_overruled else failure
+
+
+def find_first_live_failure(environment: Environment) -> VerificationFailure | None:
+    """Like `find_live_failure`, but return the first failure since it went live, passed or was marked as good.
+
+    Verifying it again therefore neither renews nor replaces the failure to which an automatic rollback responds.
+    """
+    latest = find_live_failure(environment)
+    if latest is None:
+        return None
+    live = latest.deployment
+    clearing_events = filter_events(live, events.VERIFIED) | filter_events(live, events.MARKED_GOOD)
+    cleared_at = clearing_events.filter(occurred_at__lt=latest.failed_at).aggregate(at=Max("occurred_at"))["at"]
+    failures = filter_events(live, events.VERIFICATION_FAILED)
+    for since in filter(None, (environment.live_since, cleared_at)):
+        failures = failures.filter(occurred_at__gte=since)
+    event = failures.order_by("occurred_at").first()
+    return VerificationFailure.from_event(live, event) if event else None
 
 
 def resolve_failure_target(environment: Environment, incident: Incident, *, allow_unverified: bool) -> Deployment:
@@ -110,8 +132,7 @@ def resolve_failure_target(environment: Environment, incident: Incident, *, allo
     )
     latest_target = resolve()
     # A target must normally predate the incident, unless it was deployed and verified while the incident was open.
-    is_verified = latest_target.verification_state == VerificationState.VERIFIED
-    if is_verified and latest_target.deployed_at > incident.declared_at:
+    if latest_target.has_passed_verification and latest_target.deployed_at > incident.declared_at:
         return latest_target
     return resolve(before=incident.started_at)
 

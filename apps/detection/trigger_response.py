@@ -15,13 +15,19 @@ from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
+from apps.deployments.events import VERIFICATION_REQUESTED
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
-from apps.detection.failed_verifications import VerificationFailure, find_live_failure, resolve_failure_target
+from apps.detection.failed_verifications import (
+    VerificationFailure,
+    filter_events,
+    find_first_live_failure,
+    resolve_failure_target,
+)
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
@@ -93,12 +99,11 @@ def find_pre_approved_failure(watch: Watch) -> VerificationFailure | None:
     The failure must be recent, still relevant and not yet handled. Runs no query unless the live release has failed.
     """
     environment = watch.environment
-    failure = find_live_failure(environment)
+    failure = find_first_live_failure(environment)
     if failure is None or database_now() - failure.failed_at > MAX_FAILURE_AGE:
         return None
-    was_redeployed = environment.live_since is not None and environment.live_since > failure.failed_at
     is_being_replaced = environment.desired_id is not None and environment.desired_id != environment.live_id
-    if was_redeployed or is_being_replaced:
+    if is_being_replaced:
         return None
     if not pre_approvals.covers_failure(watch, failure.failed_at):
         return None
@@ -156,6 +161,11 @@ def _describe_doubt(environment: Environment, failure: VerificationFailure) -> s
     period = environment.live_periods.filter(deployment=failure.deployment, ended_at=None).first()
     if period is None:
         return f"It is unknown when {version} went live."
+    if environment.deployments.filter(rolled_back_to=failure.deployment).exclude(rolled_back_by="").exists():
+        return f"{version} was itself restored by a rollback."
+    requests = filter_events(failure.deployment, VERIFICATION_REQUESTED)
+    if requests.filter(occurred_at__range=(period.started_at, failure.failed_at)).exists():
+        return f"{version} was already live when this verification was requested."
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, *METRIC_ROLES], failure.failed_at)
     if changed_at and changed_at > period.started_at:
         return f"The public URL, the version endpoint or a monitoring connection changed after {version} went live."

@@ -27,7 +27,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.hooks import HookList
 from apps.deployments.models import Deployment
-from apps.deployments.verification import VerificationState
+from apps.deployments.verification import HAS_FAILED_VERIFICATION
 from apps.incidents import corrections, events, impact_history, incident_fields, lifecycle, release_evidence, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
@@ -146,10 +146,10 @@ def list_merge_suggestions(incident: Incident, viewer: Principal) -> list[Incide
     environment_ids = scope.get_environment_ids(scope.for_viewer(incident, visibility))
     others = Incident.objects.visible_to(viewer).active().affecting_any(environment_ids).exclude(pk=incident.pk)
     suspect = incident.visible_suspect
-    has_failed_verification = suspect is not None and suspect.verification_state == VerificationState.FAILED
+    has_failed_verification = suspect is not None and suspect.has_failed_verification
     was_reported_by_monitoring = incident.detected or has_failed_verification
     if not was_reported_by_monitoring:  # then the other incident must have been
-        others = others.filter(Q(detected=True) | Q(suspect__verification_state=VerificationState.FAILED))
+        others = others.filter(Q(detected=True) | Q(suspect__in=Deployment.objects.filter(HAS_FAILED_VERIFICATION)))
     others = filter_by_visibility(others.filter(drill=None), visibility)
     return list(others.order_by("severity", "-number")[:MAX_SUGGESTIONS])
 

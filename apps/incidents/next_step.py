@@ -35,7 +35,7 @@ class NextStep:
         """A checksum by which the incident page detects that the recommended action has changed and must be redrawn."""
         summary = repr(self)
         if self.target:  # left out of the repr because its age changes constantly, so add only its stable fields
-            summary += f"{self.target.state} {self.target.eligibility.status} {self.target.staleness}"
+            summary += f"{self.target.state} {self.target.eligibility.label} {self.target.staleness}"
         return f"{crc32(summary.encode()):x}"
 
 

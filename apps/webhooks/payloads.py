@@ -155,6 +155,7 @@ class ReleaseEventData(EventData):
     environment: str
     version: str
     reason: str
+    coverage: str  # what a pass rests on; empty for other verdicts, and if it is unknown
 
     @classmethod
     def from_event(cls, event: Event) -> Self:
@@ -168,6 +169,7 @@ class ReleaseEventData(EventData):
             environment=deployment.environment.name,
             version=deployment.version,
             reason=ReasonDetails.parse(event.details).reason,
+            coverage=deployment.verification_coverage if event.kind == deployments.VERIFIED.name else "",
         )
 
 

@@ -308,6 +308,7 @@ def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verif
         "--flag", action="append", default=[], help="feature flag shipped with this deployment (repeatable)"
     )
     register.add_argument("--playbook", metavar="SLUG", help="playbook for rolling back this deployment")
+    verify.add_argument("--again", action="store_true", help="start another verification of the live deployment")
     verify.add_argument("--wait", action="store_true", help="wait for the verdict")
     verify.add_argument(
         "--timeout",

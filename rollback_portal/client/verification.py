@@ -31,6 +31,7 @@ EXIT_CODE_BY_STATE = {
 class Assessment(TypedDict):
     state: str
     reason: str
+    coverage: NotRequired[str]  # of a pass; older portals do not send it
 
 
 class VerificationResult(TypedDict):
@@ -55,6 +56,9 @@ def parse_duration(text: str) -> int:
 
 def verify(portal: PortalClient, args: Namespace) -> VerificationResult:
     """Return the newest deployment of the version, once it has a verdict if the user asked to wait."""
+    if args.again:
+        deployment_id = _fetch_deployment(portal, args)["id"]
+        portal.post(f"/deployments/{deployment_id}/verification", {})
     if args.timeout is not None:
         return _wait_for_verdict(portal, args, args.timeout)
     if args.wait:
@@ -72,8 +76,12 @@ def get_exit_code(deployment: VerificationResult) -> int:
 def format_result(deployment: VerificationResult) -> str:
     verification = deployment["verification"]
     subject = f"{deployment['version']} of {deployment['service']} in {deployment['environment']}"
-    lines = [f"Verification of {subject}: {verification['state']}.", verification["reason"]]
-    if override := _find_override(deployment):
+    override = _find_override(deployment)
+    state = "passed earlier" if override else verification["state"]
+    if coverage := verification.get("coverage"):
+        state = f"{state} ({coverage})"
+    lines = [f"Verification of {subject}: {state}.", verification["reason"]]
+    if override:
         lines.append(f"The result no longer counts as a pass. {override}")
     return sanitise("\n".join(filter(None, lines)))
 

@@ -8,7 +8,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.communications.status_labels import PARTS
-from apps.deployments.models import Environment
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import VerificationState, add_coverage
 from rollback_portal.templatetags.formatting import initials, visible
 
 
@@ -137,6 +138,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "marked_good": Mark("done", "success", "Marked as good"),
         "unverified": Mark("warning", "warning", "Unverified"),
         "no_evidence": Mark("none", "neutral", "Not known good"),
+        "possibly_faulty": Mark("warning", "warning", "Possibly faulty"),
         "verification_failed": Mark("failed", "danger", "Failed verification"),
         "incident_cause": Mark("failed", "danger", "Caused an incident"),
         "rolled_back": Mark("failed", "danger", "Rolled back"),
@@ -158,6 +160,8 @@ MARKS: dict[str, dict[str, Mark]] = {
         "verified": Mark("done", "success", "Verified"),
         "failed": FAILED,
         "inconclusive": Mark("none", "neutral", "Not enough data"),
+        "possibly_faulty": Mark("warning", "warning", "Possibly faulty"),
+        "overruled": Mark("none", "neutral", "Passed earlier"),
     },
     "readiness": {
         "ready": Mark("done", "success", "Ready"),
@@ -322,6 +326,23 @@ def badge(state: object, kind: str = "rollback", label: str = "") -> SafeString:
         tone = "neutral"  # the severity beside it has the colour
         icon_name = INCIDENT_ICONS[str(state)]
     return format_html('<span class="badge badge-{}">{}{}</span>', tone, icon(icon_name), label or state_mark.label)
+
+
+def verification_mark(deployment: Deployment, is_faulty: object = False, as_badge: bool = False) -> SafeString:
+    """Render a deployment's verification state, with the coverage of a pass.
+
+    A pass is not shown as "Verified" if the deployment was rolled back or is known bad, or if `is_faulty` says that
+    there is other evidence against its release.
+    """
+    state = deployment.verification_state or VerificationState.INCONCLUSIVE
+    label = ""
+    if state == VerificationState.INCONCLUSIVE and deployment.adverse_evidence_at:
+        state = "possibly_faulty"
+    elif state == VerificationState.VERIFIED and (is_faulty or deployment.rolled_back_by or deployment.good is False):
+        state = "overruled"
+    elif state == VerificationState.VERIFIED:
+        label = add_coverage("Verified", deployment.verification_coverage)
+    return badge(state, "verification", label) if as_badge else mark(state, "verification", label)
 
 
 def severity(name: object, large: bool = False, resolved: object = False) -> SafeString:

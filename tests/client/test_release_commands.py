@@ -108,7 +108,15 @@ def test_verify_exit_code_names_the_state(environment, admin, run_cli, state, ex
     set_state("v1.0.0", state)
     code, stdout, _ = run_cli(admin, "verify", "1.0.0", "--json", scopes=("read",))
     assert code == exit_code
-    assert json.loads(stdout)["verification"] == {"state": state, "reason": "0 of 60 failed."}
+    assert json.loads(stdout)["verification"] == {"state": state, "reason": "0 of 60 failed.", "coverage": ""}
+
+
+def test_verify_prints_the_coverage_and_can_start_another_attempt(environment, admin, run_cli):
+    DeploymentFactory(environment=environment, version="v1.0.0")
+    Deployment.objects.update(verification_state="verified", verification_coverage="home page only")
+    assert "verified (home page only)" in run_cli(admin, "verify", "v1.0.0")[1]
+    assert run_cli(admin, "verify", "v1.0.0", "--again", scopes=("read",))[0] == 3
+    assert run_cli(admin, "verify", "v1.0.0", "--again")[0] == 8
 
 
 @pytest.mark.parametrize("mark", [{"good": False}, {"rolled_back_by": "RB-1 because of INC-1"}])

@@ -12,10 +12,11 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host as hosted
+from apps.deployments.production.live_release import SOURCE_HOST, set_live
 from apps.deployments.production.traffic import get_traffic_slots
 from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
 from apps.deployments.targets.probe import probe_due_environments, probe_targets
-from apps.deployments.targets.suspects import list_suspects
+from apps.deployments.targets.suspects import get_go_live, list_suspects
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client, make_browser
@@ -356,3 +357,22 @@ def test_probe_checks_a_target_behind_the_recent_deployments(hosted_environment:
 
     target.refresh_from_db()
     assert (target.usable, target.checked_at is not None) == (True, True)
+
+
+def test_inconclusive_host_report_keeps_an_unavailable_finding(hosted_environment: Environment) -> None:
+    gone = DeploymentFactory(environment=hosted_environment, version="v0.0.1", hours_ago=5000, good=True)
+    probe_targets(hosted_environment)
+
+    with patch.object(hosted.HostReport, "is_complete_since", return_value=False):  # the list no longer reaches back
+        probe_targets(hosted_environment)
+        (target,) = [target for target in list_targets(hosted_environment) if target.deployment == gone]
+
+    assert target.usable is False
+
+
+def test_go_live_time_of_a_suspect_is_kept_when_it_goes_live_again(production: Environment) -> None:
+    releases = [DeploymentFactory(environment=production, hours_ago=hours_ago) for hours_ago in (9, 8)]
+    times = [timezone.now() - timedelta(hours=hours_ago) for hours_ago in (6, 4, 2)]
+    for release, since in zip([*releases, releases[0]], times, strict=True):
+        set_live(production, release, since=since, source=SOURCE_HOST)
+    assert get_go_live(releases[0], times[0] + timedelta(minutes=5)).at == times[0]

@@ -18,7 +18,9 @@ from apps.readiness.checking import run_check
 from apps.readiness.evaluation import evaluate
 from apps.readiness.models import EnvironmentReadiness
 from rollback_portal.sdk import http_client
+from rollback_portal.sdk.capabilities.images import RateLimitedError
 from rollback_portal.sdk.image_names import parse_image
+from rollback_portal.sdk.shared.oci.client import AnonymousClient
 from rollback_portal.sdk.shared.oci.session import DOCKER_HUB_URL
 from tests.accounts.conftest import sign_in
 from tests.deployments.factories import EnvironmentFactory
@@ -92,6 +94,43 @@ def test_older_release_becomes_the_default_everywhere(shop, release, registry, r
     assert ">1.0.0<" in services_page
     assert ">1.1.0<" not in services_page
     assert shop.propose().json()["target"]["version"] == "1.0.0"
+
+
+@pytest.mark.parametrize("is_finding_recent", [True, False])
+def test_failed_lookup_does_not_make_a_deleted_image_the_default(
+    shop, release, registry, repository, monkeypatch, is_finding_recent
+):
+    release("1.0.0")
+    previous = release("1.1.0")
+    release("1.2.0")
+    registry.delete(repository, previous)
+    shop.run_next_checks()
+    if not is_finding_recent:
+        RegistryImage.objects.update(checked_at=timezone.now() - 2 * HOUR)
+
+    def refuse(*args):
+        raise RateLimitedError("Too many requests.", retry_seconds=None)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(AnonymousClient, "check_image", refuse)
+        for _ in range(2):
+            shop.run_next_checks()
+        assert shop.get_deployment("1.1.0")["usable"] is (False if is_finding_recent else None)
+        (target_check,) = [check for check in shop.check_readiness()["checks"] if check["name"] == "target"]
+        assert "1.0.0" in target_check["message"]
+        assert ">1.1.0<" not in shop.get_page("/services/")
+
+    registry.push(repository, "1.1.0", build="1.1.0")
+    shop.run_next_checks()
+    assert resolve_target(shop.environment, None, query_host=False).version == "1.1.0"
+
+
+def test_tag_that_was_overwritten_before_the_first_lookup_is_a_risk(shop, release, registry, repository):
+    release("1.0.0")
+    release("1.1.0")
+    RegistryImage.objects.all().delete()
+    registry.push(repository, "1.0.0", build="other code")
+    assert shop.check_images() == ["at_risk"]
 
 
 def test_reason_overrides_a_missing_image_and_approvers_are_warned(shop, release, registry, repository):

@@ -16,6 +16,7 @@ from apps.metrics.report import get_incident_metrics
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
+from apps.rollbacks.lifecycle import cancel
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.chart import build_chart
@@ -89,6 +90,17 @@ def test_verdict_of_a_duplicate_counts_until_the_survivor_has_one(own_verdict, h
     survivor = merging.merge(duplicate, incident, by=ian)
     [rate] = [result.value for result in get_incident_metrics(survivor) if result.metric == FALSE_ALARM_RATE]
     assert (rate > 0) == has_false_positive
+
+
+def test_chart_of_a_run_does_not_mark_later_runs(scenario):
+    run = scenario.approve(scenario.propose(ONLY_HOSTING))
+    scenario.run(cancel(run, by=scenario.rae, reason="Wrong target"))
+    markers = build_chart(scenario.incident, run=run).marks
+    assert markers == build_chart(scenario.incident).marks
+
+    scenario.approve(scenario.propose(ONLY_HOSTING))
+
+    assert build_chart(scenario.incident, run=run).marks == markers != build_chart(scenario.incident).marks
 
 
 def test_rollback_of_a_duplicate_is_shown_for_its_environment_only(scenario):

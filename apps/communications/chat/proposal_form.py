@@ -193,7 +193,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
 def _format_target(target: candidates.Target) -> str:
     label = " (configuration only)" if target.is_configuration_only else ""
     is_suitable = target.is_eligible or target.is_fallback
-    status = target.eligibility.status.label if is_suitable else target.rejection_reason
+    status = target.eligibility.label if is_suitable else target.rejection_reason
     return f"{target.deployment.version}{label}: {status}"
 
 

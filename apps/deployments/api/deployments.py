@@ -278,8 +278,8 @@ def list_deployments(request: Request, listing: Query[DeploymentListing]) -> res
 def create_deployment(request: Request, body: NewDeployment) -> Status[DeploymentResponse]:
     """Adds a release's version and changes to its deployment at the hosting provider.
 
-    Registering it again fills in the fields that were omitted before. A repeated request that has the same `reference`
-    and adds nothing returns 409.
+    Registering it again fills in the fields that were omitted before. Deploying the live release again starts another
+    verification. A retry that has the same `reference` and adds nothing returns 409.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     environment = resolve_environment(request, resolve_service(request, body.service), body.environment)

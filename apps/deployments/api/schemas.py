@@ -268,6 +268,7 @@ class DeploymentVerification(rest_api.ResponseSchema):
 
     state: VerificationState
     reason: str = Field(description="The figures and the sample size behind the state. The wording may change.")
+    coverage: str = Field(description="What a pass rests on, such as `home page only`. Empty if it is unknown.")
 
 
 class DeploymentMigration(rest_api.ResponseSchema):

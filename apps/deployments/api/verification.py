@@ -1,21 +1,23 @@
-"""REST API through which a pipeline looks up the verification result of a version."""
+"""REST API through which a pipeline looks up the verification result of a version, or requests another attempt."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ninja import Query, Router
+from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
-from apps.deployments import permissions
+from apps.deployments import permissions, validation
 from apps.deployments.api.schemas import (
     DeploymentResponse,
 )
 from apps.deployments.lookup import resolve_environment, resolve_service
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.production.merging import resolve_deployment_id
+from apps.deployments.production.reverification import verify_again
 from apps.deployments.releases import resolving
 from apps.deployments.releases.names import parse_name
 
@@ -31,6 +33,12 @@ class VerificationQuery(rest_api.Body):
     commit: str = Field("", max_length=64, description="Ignore deployments that are known to have another commit.")
 
 
+class VerificationRequest(rest_api.Body):
+    """A request to verify the live deployment again."""
+
+    reason: str = Field("", description="Recorded in the audit log.")
+
+
 @router.get("/verification", response=DeploymentResponse, summary="Get the verification result of a version")
 def get_verification(request: Request, query: Query[VerificationQuery]) -> DeploymentResponse:
     """Returns the newest deployment of the version, or 404 `deployment_not_found` if none has been seen yet."""
@@ -44,6 +52,23 @@ def get_verification(request: Request, query: Query[VerificationQuery]) -> Deplo
             code="deployment_not_found",
         )
     return DeploymentResponse.from_model(deployment, request.actor)
+
+
+@router.post(
+    "/deployments/{id}/verification", response={202: DeploymentResponse}, summary="Verify the live deployment again"
+)
+@rest_api.idempotent
+def verify_deployment(request: Request, id: str, body: VerificationRequest | None = None) -> Status[DeploymentResponse]:
+    """An earlier pass or failure stands until the new attempt replaces it. A pending attempt is left running.
+
+    Returns 409 if the deployment is not live, or its environment is archived.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    deployment = rest_api.get_or_404(Deployment, request, pk=resolve_deployment_id(id))
+    reason = validation.clean_text(body.reason if body else "", "reason", limit=500, required=False)
+    verify_again(deployment, by=rest_api.get_actor(request), reason=reason)
+    deployment.refresh_from_db()
+    return Status(202, DeploymentResponse.from_model(deployment, request.actor))
 
 
 def _find_newest(environment: Environment, query: VerificationQuery) -> Deployment | None:

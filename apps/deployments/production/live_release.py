@@ -11,7 +11,6 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
-from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -297,16 +296,21 @@ def _start_live_period(environment: Environment, deployment: Deployment, since: 
 
 
 def request_verification(deployment: Deployment) -> None:
-    """Queue a live deployment for health verification. The caller holds the environment's lock.
+    """Queue a new verification attempt, which replaces any running one. The caller holds the environment's lock.
 
-    An already verified deployment is queued again only if it was rolled back because of an incident.
+    An earlier failure stands in the meantime. So does an earlier pass, unless it was rolled back for an incident since.
     """
-    is_still_trusted = Q(verification_state=VerificationState.VERIFIED, rolled_back_for_incident=False)
-    to_verify = Deployment.objects.filter(pk=deployment.pk).exclude(is_still_trusted)
-    updated_count = to_verify.update(verification_state=VerificationState.PENDING, verification_reason=QUEUED_REASON)
-    if updated_count:
-        deployment.verification_state = VerificationState.PENDING
-        deployment.verification_reason = QUEUED_REASON
+    stored = Deployment.objects.get(pk=deployment.pk)  # a verdict may have been stored since `deployment` was loaded
+    values = {
+        "verification_state": VerificationState.PENDING,
+        "verification_reason": QUEUED_REASON,
+        "verification_attempt": stored.verification_attempt + 1,
+        "passed_verification": stored.has_passed_verification and not stored.rolled_back_for_incident,
+        "failed_previous_attempt": stored.has_failed_verification,
+    }
+    for name, value in values.items():
+        setattr(deployment, name, value)
+    deployment.save(update_fields=list(values))
 
 
 def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:

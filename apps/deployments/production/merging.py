@@ -13,12 +13,22 @@ from apps.deployments.models import Deployment
 from apps.deployments.releases.linking import link_deployment
 from apps.timeline.audit_log import SYSTEM, record_event
 
+EVIDENCE_FIELDS = (
+    "verification_attempt", "verification_coverage", "passed_verification", "failed_previous_attempt",
+    "adverse_evidence_at",
+)  # fmt: skip
+
 
 def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
     """Merge `duplicate` and all references to it into `survivor`. The caller holds the environment's lock.
 
     Returns whether the merge took place.
     """
+    # The SQL function takes the verification state from the row that was live last. Its evidence must follow.
+    observed = Deployment.objects.filter(pk=duplicate.pk).exclude(verification_state="").exclude(went_live_at=None)
+    if survivor.went_live_at:
+        observed = observed.filter(went_live_at__gt=survivor.went_live_at)
+    evidence = observed.values(*EVIDENCE_FIELDS).first()
     with connection.cursor() as cursor:
         cursor.execute("SELECT merge_deployments(%s, %s)", [survivor.pk, duplicate.pk])
         (is_merged,) = cursor.fetchone()
@@ -26,6 +36,8 @@ def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
     # the duplicate in `survivor.merged_ids`, so that `confirm_deployments` merges it later.
     if not is_merged:
         return False
+    if evidence:
+        Deployment.objects.filter(pk=survivor.pk).update(**evidence)
     survivor.refresh_from_db()
     link_deployment(survivor)
     details = {"reference": survivor.reference, "duplicate": str(duplicate.pk)}

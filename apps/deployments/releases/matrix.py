@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, Q
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.models import Deployment, Environment, Release, Service, prefetch_open_pins
@@ -17,6 +17,7 @@ from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.releases import still_running
 from apps.deployments.releases.still_running import RollbackOrigin, StillRunningWarning
 from apps.deployments.releases.verdicts import Verdict, VerdictKind, get_release_verdicts
+from apps.deployments.targets.eligibility import FAULTY_STATUSES, annotate_eligibility
 
 MAX_RECENT_RELEASES = 6
 MAX_RELEASES = 12  # including older ones that are live, rolling out or pinned
@@ -132,10 +133,15 @@ def _intersect(service: Service, first: Visibility, second: Visibility) -> Visib
 
 
 def _load_environments(service: Service, visibility: Visibility) -> list[Environment]:
-    """Return the service's visible, active environments, production first and then oldest first."""
+    """Return the service's visible, active environments, production first and then oldest first.
+
+    Each is annotated with `is_live_faulty`: whether there is evidence that its live release is bad.
+    """
     visible = filter_by_visibility(service.environments.active(), visibility)
+    live = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live")))
     environments = (
         still_running.annotate_rollback_origin(visible)
+        .annotate(is_live_faulty=Exists(live.filter(Q(target_status__in=FAULTY_STATUSES))))
         .select_related("live", "desired")
         .prefetch_related(prefetch_open_pins())
         .order_by("created_at")

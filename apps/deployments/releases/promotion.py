@@ -50,8 +50,8 @@ EXPLANATIONS = {
 }
 ADVICE = {
     RequirementState.PENDING: "Wait for the result.",
-    RequirementState.FAILED: "Release a fix, or mark it as known good there with a reason.",
-    RequirementState.INCONCLUSIVE: "Deploy it there again, or mark it as known good there with a reason.",
+    RequirementState.FAILED: "Release a fix, verify it there again, or mark it as known good there with a reason.",
+    RequirementState.INCONCLUSIVE: "Verify or deploy it there again, or mark it as known good there with a reason.",
     RequirementState.NEVER_DEPLOYED: "Deploy it there first.",
     RequirementState.UNIDENTIFIED: "Pass the commit and the image digest.",
 }
@@ -130,14 +130,14 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
     for deployments in _group_by_release(resolution.matches):  # each group is one release in one environment
         if deployments[0].environment_id == reported_environment_id:
             continue
-        if not any(deployment.verification.state == VerificationState.FAILED for deployment in deployments):
+        if not any(deployment.has_failed_verification for deployment in deployments):
             continue  # avoids the queries below
         decisive = _select_decisive(deployments)  # the latest conclusive result, which overrides earlier failures
-        if decisive.verification.state != VerificationState.FAILED or _is_marked_good_by_user(decisive):
+        if not decisive.has_failed_verification or _is_marked_good_by_user(decisive):
             continue
         if is_visible(decisive, visibility):
             warning = f"{resolution.name} failed verification in {decisive.environment.name}. "
-            warning += decisive.verification.reason
+            warning += _describe_failure(decisive)
         else:
             warning = f"{resolution.name} failed verification in another environment."
         warnings.append(warning.strip())
@@ -209,19 +209,27 @@ def _get_outcome(deployment: Deployment) -> _Outcome:
     eligibility = get_eligibility(deployment)
     if eligibility.status == TargetStatus.INCIDENT_CAUSE:
         return _Outcome(RequirementState.FAILED, eligibility.reason)
-    if _is_marked_good_by_user(deployment):
+    if deployment.has_passed_verification or _is_marked_good_by_user(deployment):
         return _Outcome(RequirementState.VERIFIED)
+    if deployment.has_failed_verification:
+        return _Outcome(RequirementState.FAILED, _describe_failure(deployment))
     return _Outcome(RequirementState(deployment.verification.state), deployment.verification.reason)
 
 
+def _describe_failure(deployment: Deployment) -> str:
+    if deployment.verification_state == VerificationState.PENDING:
+        return "The failure stands until the new attempt passes."
+    return deployment.verification.reason
+
+
 def _select_decisive(deployments: Sequence[Deployment]) -> Deployment:
-    """Return the latest deployment that passed, failed or was marked good. `deployments` are sorted latest first.
+    """Return the latest deployment with evidence for or against it, or a good mark. They are sorted latest first.
 
     If there is none, return the latest that was live, or else the latest of all.
     """
-    conclusive_states = (VerificationState.VERIFIED, VerificationState.FAILED)
     for deployment in deployments:
-        if deployment.verification.state in conclusive_states or _is_marked_good_by_user(deployment):
+        has_result = deployment.has_passed_verification or deployment.has_failed_verification
+        if has_result or deployment.adverse_evidence_at or _is_marked_good_by_user(deployment):
             return deployment
     previously_live = [deployment for deployment in deployments if deployment.served_at]
     return previously_live[0] if previously_live else deployments[0]
@@ -236,7 +244,7 @@ def _group_by_release(deployments: Sequence[Deployment]) -> list[list[Deployment
 
 
 def _is_marked_good_by_user(deployment: Deployment) -> bool:
-    """Return True if a user marked the deployment as known good, and it has not failed verification since."""
+    """Return True if a user marked the deployment as known good, and no verification has found a fault since."""
     # `good` can also be set at registration, so look for the audit event of a user's mark.
     marks = Event.objects.filter(
         organisation_id=deployment.organisation_id,
@@ -246,8 +254,7 @@ def _is_marked_good_by_user(deployment: Deployment) -> bool:
     )
     if not (deployment.good and marks.exists()):
         return False
-    has_failed_since_mark = get_eligibility(deployment).status == TargetStatus.VERIFICATION_FAILED
-    return not has_failed_since_mark
+    return get_eligibility(deployment).status not in (TargetStatus.VERIFICATION_FAILED, TargetStatus.POSSIBLY_FAULTY)
 
 
 def is_return(environment: Environment, resolution: Resolution) -> bool:

@@ -221,8 +221,12 @@ def _load_targets(
 
 
 def select_default(targets: Iterable[Target]) -> Target | None:
-    """Return the default target among the result of `list_targets`, or None."""
-    return next((target for target in targets if target.is_eligible), None)
+    """Return the default target among the result of `list_targets`, or None.
+
+    One whose image was last seen missing comes last, also when that result is too old to make it unavailable.
+    """
+    eligible = [target for target in targets if target.is_eligible]
+    return min(eligible, key=lambda target: target.deployment.had_missing_image, default=None)
 
 
 def select_for_proposal(targets: Sequence[Target]) -> Target | None:
@@ -333,6 +337,8 @@ def _get_availability(deployment: Deployment, host_report: HostReport | None) ->
     if host_report is None or host_report.problem:
         return get_stored_availability(deployment)
     usable, reason = check_availability(deployment, host_report)
+    if usable is None and deployment.usable is False:  # an inconclusive report does not erase an earlier finding
+        return get_stored_availability(deployment)
     image_report = deployment.image_report
     hosted = host_report.find(deployment)
     if image_report is None and hosted and hosted.images:

@@ -4,9 +4,9 @@ The status is derived in SQL and never stored, so correcting an incident or a ma
 that matches decides:
 
 1. An unconfirmed registration is excluded. So is a release with a known-bad mark or a rollback; see `verdicts`.
-2. So is an incident's cause, or a release that failed verification, unless a user marked it as good afterwards.
-   `good` in a registration does not override either, because it precedes the evidence.
-3. A deployment that is verified, or marked as good, is known good.
+2. So is an incident's cause, or a release that failed verification or looked faulty in an inconclusive one, unless a
+   user marked it as good afterwards. `good` in a registration overrides none of these: it precedes the evidence.
+3. A deployment that is verified, or marked as good, is known good. It stays so while it is verified again.
 4. One that was live for a whole verification window without an incident is eligible, but unverified.
 """
 
@@ -35,13 +35,13 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import UNFIT_KEY
 from apps.deployments.releases.verdicts import build_has_verdict_filter
 from apps.deployments.targets.availability import IS_UNAVAILABLE
-from apps.deployments.verification import VerificationState
+from apps.deployments.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 
 MAX_TARGET_CANDIDATES = 10_000
 NEVER = datetime(1970, 1, 1, tzinfo=UTC)
-MAY_BE_KNOWN_GOOD = Q(good=True) | Q(verification_state=VerificationState.VERIFIED)  # unless it is excluded
+MAY_BE_KNOWN_GOOD = Q(good=True) | HAS_PASSED_VERIFICATION  # unless it is excluded
 SKIPPED_PREVIEW_REVIEW = Q(preview_reviewed=False)  # NULL only means that no review was recorded
 
 
@@ -52,6 +52,7 @@ class TargetStatus(models.TextChoices):
     MARKED_GOOD = "marked_good", "Marked as good"
     UNVERIFIED = "unverified", "Unverified"
     NO_EVIDENCE = "no_evidence", "Not known good"
+    POSSIBLY_FAULTY = "possibly_faulty", "Possibly faulty"
     VERIFICATION_FAILED = "verification_failed", "Failed verification"
     INCIDENT_CAUSE = "incident_cause", "Caused an incident"
     ROLLED_BACK = "rolled_back", "Rolled back"
@@ -62,11 +63,13 @@ class TargetStatus(models.TextChoices):
 KNOWN_GOOD_STATUSES = (TargetStatus.VERIFIED, TargetStatus.MARKED_GOOD)
 ELIGIBLE_STATUSES = (*KNOWN_GOOD_STATUSES, TargetStatus.UNVERIFIED)
 VERDICT_STATUSES = (TargetStatus.ROLLED_BACK, TargetStatus.KNOWN_BAD)
+FAULTY_STATUSES = (*VERDICT_STATUSES, TargetStatus.INCIDENT_CAUSE, TargetStatus.VERIFICATION_FAILED)
 REASONS = {
     TargetStatus.VERIFIED: "Verified after it went live.",
     TargetStatus.MARKED_GOOD: "Marked as known good.",
     TargetStatus.UNVERIFIED: "Unverified, but it served a whole verification window without an incident.",
     TargetStatus.NO_EVIDENCE: "Not verified or marked as known good, and not seen live for an incident-free window.",
+    TargetStatus.POSSIBLY_FAULTY: "This release showed signs of a fault in a verification that was inconclusive.",
     TargetStatus.VERIFICATION_FAILED: "This release failed verification.",
     TargetStatus.INCIDENT_CAUSE: "This release was named as the cause of {incident}.",
     TargetStatus.ROLLED_BACK: "This release was rolled back.",
@@ -89,10 +92,18 @@ class Eligibility:
 
     status: TargetStatus
     incident: CausedIncident | None = None
+    coverage: str = ""  # what the verification covered, if the status is `VERIFIED` and that is known
+
+    @property
+    def label(self) -> str:
+        """The status for display, such as "Verified: home page only"."""
+        return add_coverage(self.status.label, self.coverage)
 
     @property
     def reason(self) -> str:
         """The explanation for everyone who may see the release. It names no incident and no other environment."""
+        if self.coverage:
+            return f"Verified after it went live: {self.coverage}."
         return REASONS[self.status].format(incident="an incident")
 
     def describe(self, internal_visibility: Visibility) -> str:
@@ -165,12 +176,13 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
     """Return the deployment's status. One query, unless it was loaded with `annotate_eligibility`."""
     row: Any = deployment
     if not hasattr(row, "target_status"):
-        row = annotate_eligibility(Deployment.objects.only("pk")).get(pk=deployment.pk)
+        row = annotate_eligibility(Deployment.objects.only("verification_coverage")).get(pk=deployment.pk)
     status = TargetStatus(row.target_status)
+    coverage = row.verification_coverage if status == TargetStatus.VERIFIED else ""
     if row.caused_incident is None:
-        return Eligibility(status)
+        return Eligibility(status, coverage=coverage)
     scope = Scope(UUID(row.caused_incident["service"]), UUID(row.caused_incident["environment"]))
-    return Eligibility(status, CausedIncident(row.caused_incident["number"], scope))
+    return Eligibility(status, CausedIncident(row.caused_incident["number"], scope), coverage)
 
 
 def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
@@ -195,7 +207,8 @@ def filter_default_targets(deployments: QuerySet[Deployment], *, allow_unverifie
 def select_default_target() -> Subquery:
     """Return a subquery of the ID of an environment's default rollback target, preferring one that is available."""
     candidates = _filter_earlier_deployments()
-    available_first = candidates.order_by(Case(When(IS_UNAVAILABLE, then=True), default=False), "-deployed_at", "-pk")
+    availability_rank = Case(When(IS_UNAVAILABLE, then=2), When(image_missing_until__isnull=False, then=1), default=0)
+    available_first = candidates.order_by(availability_rank, "-deployed_at", "-pk")
 
     # The status is expensive, so compute it only for deployments that can qualify.
     was_seen_live = Q(Exists(LivePeriod.objects.filter(deployment=OuterRef("pk"))))
@@ -237,16 +250,17 @@ def _build_status() -> Case:
     """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins."""
     # A user who marks a deployment as good overrides its earlier incidents and failed verifications.
     marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
-    is_verified = Q(verification_state=VerificationState.VERIFIED)
-    has_failed = ~is_verified & Q(GreaterThan(_select_failure_time(), marked_good_at))
+    has_failed = GreaterThan(_select_failure_time(), marked_good_at)
+    has_adverse_evidence = GreaterThan(_select_adverse_evidence_time(), marked_good_at)
     has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
     was_rolled_back_or_marked_bad = build_has_verdict_filter()
     return Case(
         When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),  # the hosting provider does not list it
         When(was_rolled_back_or_marked_bad, then=_build_verdict_status()),
         When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
+        When(HAS_PASSED_VERIFICATION, then=Value(TargetStatus.VERIFIED.value)),
         When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
-        When(is_verified, then=Value(TargetStatus.VERIFIED.value)),
+        When(has_adverse_evidence, then=Value(TargetStatus.POSSIBLY_FAULTY.value)),
         When(good=True, then=Value(TargetStatus.MARKED_GOOD.value)),
         # It was never verified, but was live for a whole verification window without an incident.
         When(Exists(_filter_clean_periods()), then=Value(TargetStatus.UNVERIFIED.value)),
@@ -300,10 +314,18 @@ def _select_failure_time() -> Subquery:
     without such an event falls back to its creation time.
     """
     same_release = Deployment.objects.filter(_match_same_release(), environment=OuterRef("environment"))
-    fallback_time = Case(When(verification_state=VerificationState.FAILED, then="created_at"))
+    fallback_time = Case(When(HAS_FAILED_VERIFICATION, then="created_at"))
     failed_at = Coalesce(_select_latest_event_time(events.VERIFICATION_FAILED), fallback_time)
     latest_first = same_release.annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
     return Subquery(latest_first.values("failed_at")[:1])
+
+
+def _select_adverse_evidence_time() -> Subquery:
+    """Select when the outer deployment's release last looked faulty in its environment, without failing."""
+    suspects = Deployment.objects.filter(
+        _match_same_release(), environment=OuterRef("environment"), adverse_evidence_at__isnull=False
+    )
+    return Subquery(suspects.order_by("-adverse_evidence_at").values("adverse_evidence_at")[:1])
 
 
 def _select_latest_event_time(kind: EventKind) -> Subquery:

@@ -18,7 +18,14 @@ from django.db.models.functions import Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.image_models import MAX_MISSING_AGE, MAX_RESULT_AGE, ImageReport, ImageState, RegistryImage
+from apps.deployments.image_models import (
+    MAX_MISSING_AGE,
+    MAX_RESULT_AGE,
+    ImageFinding,
+    ImageReport,
+    ImageState,
+    RegistryImage,
+)
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import HostReport
 from apps.deployments.targets.candidates import MAX_RECENT_TARGETS
@@ -59,10 +66,15 @@ CONNECTION_EVENT_KINDS = frozenset(
 
 @dataclass(frozen=True)
 class ImageResult:
-    """The report on one image, and when to look it up again."""
+    """The report on one image, and the times of its latest lookup, which may have failed after the report's.
+
+    `missing_at` is when the registry last said that the image is missing, unless it has found the image since.
+    """
 
     report: ImageReport
+    looked_up_at: datetime
     expires_at: datetime
+    missing_at: datetime | None = None
 
 
 def store_images(deployments: Iterable[Deployment], host_report: HostReport) -> None:
@@ -105,7 +117,7 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
         _check_deployment(live, live=live, lookup=lookup, max_age=MIN_INTERVAL)
     for target in targets:
         _check_deployment(target, live=live, lookup=lookup, max_age=MIN_INTERVAL)
-        if not target.has_missing_image:  # this is the default target, so older ones can wait
+        if not target.had_missing_image:  # this is the default target, so older ones can wait
             return
 
 
@@ -202,10 +214,11 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
     states_worst_first = list(ImageState)
     worst_result = min(results, key=lambda result: states_worst_first.index(result.report.state))
     report = worst_result.report
-    checked_at = report.checked_at or now
+    checked_at = worst_result.looked_up_at
     deployment.stored_image_report = report.to_json()
     # A "missing" result expires, so that an outdated one cannot block rollbacks to this deployment indefinitely.
-    deployment.image_missing_until = checked_at + MAX_MISSING_AGE if report.state == ImageState.MISSING else None
+    missing_times = [result.missing_at for result in results if result.missing_at]
+    deployment.image_missing_until = max(missing_times) + MAX_MISSING_AGE if missing_times else None
 
     # Likely targets are checked again as soon as a result expires, and older deployments less often.
     is_high_priority = deployment == live or was_just_replaced or _is_recent(deployment)
@@ -245,17 +258,44 @@ def _check_image(
     except ValueError as error:
         now = lookup.started_at
         report = ImageReport(ImageState.ERROR, sanitise_text(image.name), detail=str(error), checked_at=now)
-        return ImageResult(report, now + ROUTINE_INTERVAL)
+        return ImageResult(report, now, now + ROUTINE_INTERVAL)
 
     result = lookup.look_up(reference, max_age)
-    state = ImageState(result.state)
+    report = ImageReport(
+        ImageState(result.state),
+        reference.name,
+        reference.registry,
+        result.detail,
+        str(result.connection_id or ""),
+        result.checked_at,
+    )
+    finding = result.finding
+    if finding is None:
+        return ImageResult(report, result.checked_at, result.expires_at)
+
+    state = finding.state
     if state == ImageState.MISSING and _is_cached_on_host(image, deployment, live):
         state = ImageState.MISSING_BUT_RUNNING
-    elif state == ImageState.PRESENT and result.has_moved_from(deployment.image_digest):
-        state = ImageState.TAG_MOVED  # the tag now points to another image than the one that was deployed
-    connection_id = str(result.connection_id or "")
-    report = ImageReport(state, reference.name, reference.registry, result.detail, connection_id, result.checked_at)
-    return ImageResult(report, result.expires_at)
+    elif state == ImageState.PRESENT and _has_tag_moved(image, deployment, result, finding):
+        state = ImageState.TAG_MOVED
+    # A failed lookup does not erase a problem. It does end a confirmation, because a pull may fail in the same way.
+    max_finding_age = MAX_MISSING_AGE if state == ImageState.MISSING else MAX_RESULT_AGE
+    if state != ImageState.PRESENT and result.checked_at - finding.checked_at < max_finding_age:
+        report = replace(report, state=state, detail="", checked_at=finding.checked_at)
+    missing_at = finding.checked_at if state == ImageState.MISSING else None
+    return ImageResult(report, result.checked_at, result.expires_at, missing_at)
+
+
+def _has_tag_moved(image: ContainerImage, deployment: Deployment, result: RegistryImage, finding: ImageFinding) -> bool:
+    """Return True if the image's tag now names another image than the one that was deployed."""
+    if result.has_moved_from(deployment.image_digest):
+        return True
+    # The tag may have moved before the first lookup. The deployment's digest is that of its first image.
+    is_main_image = image == _list_images(deployment)[0]
+    is_pulled_by_tag = "@" not in image.name and not image.pins_digest
+    is_checked_after_deployment = finding.checked_at >= deployment.created_at  # an older result may predate the push
+    is_comparable = is_main_image and is_pulled_by_tag and is_checked_after_deployment
+    return is_comparable and result.resolves_to_other_than(deployment.image_digest)
 
 
 def _get_pulled_name(image: ContainerImage, deployment: Deployment, live: Deployment | None) -> str:

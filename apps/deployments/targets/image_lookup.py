@@ -43,7 +43,10 @@ BEST_STATE_FIRST = (
 )  # fmt: skip
 MAX_FORMER_DIGESTS = 200
 MAX_DETAIL_LENGTH = 500
-STORED_FIELDS = ("state", "detail", "digest", "children", "former_digests", "checked_at", "expires_at", "retry_at")
+STORED_FIELDS = (
+    "state", "detail", "digest", "children", "former_digests", "checked_at", "expires_at", "retry_at",
+    "conclusive_state", "conclusive_at",
+)  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -198,6 +201,10 @@ def _get_capability(connection: Connection) -> SupportsImageChecks:
 
 
 def _set_state(result: RegistryImage, state: ImageState, detail: str = "") -> None:
+    """Set the result of the latest lookup, and keep the last conclusive one before it."""
+    if finding := result.finding:
+        result.conclusive_state = finding.state
+        result.conclusive_at = finding.checked_at
     result.state = state
     result.detail = detail[:MAX_DETAIL_LENGTH]
     result.checked_at = database_now()

@@ -122,6 +122,8 @@ def _store_results(environment: Environment, host_report: HostReport) -> None:
 def _store_availability(deployment: Deployment, host_report: HostReport) -> None:
     """Save whether the provider can still serve the deployment, and backfill when it first went live."""
     usable, reason = check_availability(deployment, host_report)
+    if usable is None and deployment.usable is False:  # an inconclusive report does not erase an earlier finding
+        return
     hosted = host_report.find(deployment)
     served_at = deployment.served_at
     if served_at is None and hosted and hosted.served_production:

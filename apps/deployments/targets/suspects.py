@@ -45,7 +45,7 @@ class Suspect:
 def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
     """Return the go-live time to display for a release suspected of causing an issue that began at `started_at`.
 
-    A release can go live more than once. Use the latest time, unless that is too late to have caused the issue.
+    A release can go live more than once. Use the latest time that is not too late to have caused the issue.
     """
     if first_seen_at := deployment.already_live_at:
         # It went live before monitoring began, so use the earliest time that is known for it.
@@ -55,6 +55,10 @@ def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
     latest_go_live = deployment.went_live_at
     if latest_go_live and latest_go_live <= started_at + START_TIME_TOLERANCE:
         return GoLive(latest_go_live, LIVE)
+    if latest_go_live and latest_go_live != deployment.served_at:  # it has gone live again since
+        earlier_periods = deployment.live_periods.filter(started_at__lte=started_at + START_TIME_TOLERANCE)
+        if period := earlier_periods.order_by("-started_at").first():
+            return GoLive(period.started_at, LIVE)
     if first_go_live := deployment.served_at:
         return GoLive(first_go_live, LIVE)
     return GoLive(deployment.deployed_at, DEPLOYED)  # never observed live

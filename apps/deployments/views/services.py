@@ -29,6 +29,7 @@ from apps.deployments.overview import get_production_environments
 from apps.deployments.production import account_history, separation
 from apps.deployments.production.host import fetch_host_report
 from apps.deployments.production.merging import resolve_deployment_id
+from apps.deployments.production.reverification import verify_again
 from apps.deployments.releases.matrix import build_matrix
 from apps.deployments.runner_assignments import list_assigned_runners
 from apps.deployments.targets import image_checks
@@ -231,6 +232,15 @@ def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -
     mark_deployment = lifecycle.mark_good if form.cleaned_data["good"] == "yes" else lifecycle.mark_unfit
     mark_deployment(deployment, by=request.person, reason=form.cleaned_data["reason"])
     return redirect(reverse("deployments:service", args=[slug], fragment=f"deployment-{deployment.pk}"))
+
+
+@require_POST
+def verify_deployment(request: Request, slug: str, name: str, deployment_id: UUID) -> HttpResponse:
+    """Verify the live deployment again."""
+    environment = get_environment_or_404(request, slug, name)
+    deployment = get_object_or_404(Deployment, environment=environment, pk=resolve_deployment_id(deployment_id))
+    verify_again(deployment, by=request.person)
+    return redirect(reverse("deployments:service", args=[slug], fragment=f"verification-{environment.pk}"))
 
 
 @require_POST

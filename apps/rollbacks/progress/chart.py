@@ -84,11 +84,13 @@ def build_chart(
     *,
     external: bool = False,
     has_runs: bool = True,
+    run: Rollback | None = None,
 ) -> ChartData:
     """Return the data for an incident's error rate chart, with markers for the release and events. Four queries.
 
     `suspect` is the release suspected of causing the incident, which is not named for `external` readers.
     `now` can move the end of the chart into the past. `has_runs=False` saves a query if the incident has no rollbacks.
+    With `run`, the incident's other runs are not marked, so that they cannot displace its labels.
     """
     current_time = timezone.now()
     as_of = min(now, current_time) if now else current_time
@@ -108,7 +110,7 @@ def build_chart(
         points[-1] = (metrics.at, metrics.error_percent)
 
     if has_runs:
-        markers = _build_markers(incident, external)
+        markers = _build_markers(incident, external, run)
     else:
         markers = [_build_marker(incident_events.DECLARED.name, incident.declared_at, external)]
     is_release_in_range = released_at is not None and released_at >= chart_start
@@ -134,7 +136,7 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
     return last_time == time
 
 
-def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]]:
+def _build_markers(incident: Incident, external: bool, run: Rollback | None) -> list[dict[str, object]]:
     """Return chart markers for the incident's latest notable events, oldest first. `external` readers see fewer."""
     marked_at: F | Func
     if external:
@@ -151,8 +153,11 @@ def _build_markers(incident: Incident, external: bool) -> list[dict[str, object]
     in_incident_or_duplicates = build_incident_filter(incident.pk)
     local_runs = Rollback.objects.filter(in_incident_or_duplicates, environment=incident.environment_id)
     is_about_local_run = Q(subject_id__in=local_runs.values_list(Cast("pk", TextField())))
+    is_marked = Q(incident=incident) | is_about_local_run
+    if run:
+        is_marked = Q(incident=incident, kind=incident_events.DECLARED.name) | Q(subject_id=str(run.pk))
     latest_events = (
-        Event.objects.filter(in_incident_or_duplicates, Q(incident=incident) | is_about_local_run, kind__in=styles)
+        Event.objects.filter(in_incident_or_duplicates, is_marked, kind__in=styles)
         .exclude(subject_id__in=other_run_ids)
         .annotate(marked_at=marked_at)
         .filter(marked_at__isnull=False)

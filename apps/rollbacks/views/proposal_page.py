@@ -157,7 +157,7 @@ class ProposalPage:
         return {
             **build_summary_context(self.submission, [preview]),
             "preview": preview,
-            "source_status": get_eligibility(preview.source).status if preview.source else None,
+            "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": options,
             "selected_target": selected_target,
             "selected_target_id": target_id,

@@ -112,7 +112,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     rollback = run.rollback
     rolled_back_release = rollback.previous if rollback.kind == "rollback" else None
     incident_in_environment = focus_on(rollback.incident, rollback.environment)  # an incident can affect several
-    chart = build_chart(incident_in_environment, rolled_back_release)
+    chart = build_chart(incident_in_environment, rolled_back_release, run=rollback)
     status = build_status_context(run, visibility, chart.readings)
     approval_card = status.get("approval_card") or _load_card(rollback)  # `status` has it only before approval
     role_labels = approval_card["names"]

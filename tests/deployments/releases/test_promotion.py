@@ -8,6 +8,7 @@ from django.urls import reverse
 
 from apps.deployments import archiving, lifecycle
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.production.reverification import verify_again
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
@@ -51,6 +52,15 @@ def test_each_state_has_its_own_reason(gated, staging, us, ada):
         assert get_state(ada, gated, "refs/tags/v1.1.0") == state
         reasons.update(ask(ada, gated, "v1.1.0")["reasons"])
     assert len(reasons) == 4
+
+
+@pytest.mark.parametrize("state", ["failed", "verified"])
+def test_result_stands_while_the_release_is_verified_again(gated, staging, us, ada, ivo, state):
+    verify_again(observe(deploy(staging, FIRST), state), by=ivo)
+    assert get_state(ada, gated) == state
+    assert any("failed verification" in warning for warning in ask(ada, us, "v1.1.0")["warnings"]) is (
+        state == "failed"
+    )
 
 
 def test_users_verdict_overrides_the_automatic_one(gated, staging, ada, ivo):

@@ -211,6 +211,6 @@ def _format_hosted_release(release: HostedDeployment) -> str:
 def _format_target(target: Target) -> str:
     """Return a release's label in the target list, with its status or the reason why it is unsuitable."""
     is_suitable = target.is_eligible or target.is_fallback
-    status_text = target.eligibility.status.label.lower() if is_suitable else target.rejection_reason.rstrip(".")
+    status_text = target.eligibility.label.lower() if is_suitable else target.rejection_reason.rstrip(".")
     prefix = "configuration only; " if target.is_configuration_only else ""
     return f"{target.deployment.version} ({prefix}{status_text})"
