@@ -75,7 +75,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A rollback of {{ $labels.service }} {{ $labels.environment }} in {{ $labels.organisation }} would be refused."
+          summary: "A rollback of {{ $labels.service }} {{ $labels.environment }} in {{ $labels.organisation }} is known to fail."
           action: Open the service's page, where each failing check links to its fix.
       - alert: RollbackFreezeIsOld    # a user's freeze is intended, but can be forgotten
         expr: max by (job) (portal_rollback_freezes{cause="user"}) > 0

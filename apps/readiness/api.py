@@ -48,7 +48,9 @@ class ReadinessUnknownReason(Schema):
 class ReadinessResponse(Schema):
     """Whether the environment could be rolled back now."""
 
-    state: ReadinessState = Field(description="The worst state of the checks.")
+    state: ReadinessState = Field(
+        description="The worst state of the checks. `not_ready` means that the rollback is known to fail."
+    )
     checked_at: datetime | None = Field(description="Null before the first check, and while archived.")
     checks: list[ReadinessCheck]
     unknown_reason: ReadinessUnknownReason | None = Field(description="Set if the result is missing or stale.")

@@ -20,10 +20,13 @@ from apps.deployments.production.live_sync import apply_host_report
 from apps.deployments.targets import image_checks
 from apps.deployments.targets.candidates import resolve_target
 from apps.incidents.models import Incident
-from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
+from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckResult
+from apps.readiness.stored_results import parse_results
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.advice.plan_preview import PlanPreview, build_anonymous_requester, preview_plan
 from apps.rollbacks.planning import available_playbooks
@@ -39,6 +42,7 @@ class CheckContext:
     - `is_requested`: a user asked for this evaluation, so a check should not reuse cached results.
     - `earlier_results`: the results of the checks that have already run.
     - `root_causes`: maps a cause to the underlying one that a check has found. Results are reported with the latter.
+    - `rate_limited_ids`: the connections whose rate limit one of the playbook's checks has hit.
     """
 
     environment: Environment
@@ -50,6 +54,25 @@ class CheckContext:
     is_requested: bool = False
     earlier_results: list[CheckResult] = field(default_factory=list)
     root_causes: dict[str, str] = field(default_factory=dict)
+    rate_limited_ids: set[str] = field(default_factory=set)
+
+    @cached_property
+    def stored(self) -> EnvironmentReadiness:
+        """What the previous evaluation stored. Empty before the first one."""
+        return EnvironmentReadiness.objects.filter(environment=self.environment).first() or EnvironmentReadiness()
+
+    def find_previous_result(self, fingerprint: str) -> CheckResult | None:
+        results = (entry.result for entry in parse_results(self.stored.results))
+        return next((result for result in results if result.fingerprint == fingerprint), None)
+
+    @cached_property
+    def steps(self) -> list[Step]:
+        """The steps that would run now. Without a plan, those that have no condition."""
+        if self.plan is None:
+            return [step for step in self.definition.steps if not step.only_if] if self.definition else []
+        # An action over an empty list, such as the flags of a release without any, sends no request.
+        empty_step_names = {spec["name"] for spec in self.plan.steps if spec.get("parts") == []}
+        return [step for step in self.plan.definition.steps if step.name not in empty_step_names]
 
     @cached_property
     def requester(self) -> Person:
@@ -107,6 +130,13 @@ class CheckContext:
     def settings_url(self) -> str:
         """The path of the environment's settings, where its connections are selected."""
         return reverse("deployments:change_environment", args=[self.environment.service.slug, self.environment.name])
+
+
+def is_required(step: Step) -> bool:
+    """Return whether the rollback fails if the step does. An operator may accept a failed check that asks them."""
+    if isinstance(step, CheckStep):
+        return step.on_failure not in (OnFailure.CONTINUE, OnFailure.ASK)
+    return isinstance(step, ActionStep) and step.on_failure != OnFailure.CONTINUE
 
 
 def build_context(environment: Environment, *, is_requested: bool = False) -> CheckContext:

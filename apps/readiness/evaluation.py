@@ -19,6 +19,7 @@ from apps.readiness.checks import (
     images,
     paging,
     playbook,
+    playbook_checks,
     runner,
     schema,
     target,
@@ -40,6 +41,7 @@ CHECKS: dict[CheckName, Check] = {
     CheckName.APPROVERS: approvers.run,
     CheckName.PAGING: paging.run,
     CheckName.DRILL: drill.run,
+    CheckName.PLAYBOOK_CHECKS: playbook_checks.run,
     CheckName.PLAYBOOK: playbook.run,
 }
 INTERNAL_ERROR_CAUSE = "internal_error"

@@ -16,6 +16,7 @@ class EnvironmentReadiness(OrganisationRow):
     environment = TenantOneToOneField("deployments.Environment", on_delete=models.CASCADE, related_name="readiness")
     state = models.CharField(max_length=12, choices=ReadinessState, default=ReadinessState.UNKNOWN)
     results = models.JSONField(default=list)  # see `stored_results`
+    check_records = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # of the playbook
     checked_at = models.DateTimeField(null=True)  # when the stored check started
     inputs_hash = models.CharField(max_length=64, blank=True)  # see `polled_inputs`
     inputs_checked_at = models.DateTimeField(null=True)

@@ -102,7 +102,7 @@ def _was_rate_limited(context: CheckContext, link: EnvironmentConnection) -> boo
     for failed_read in failed_reads:
         if failed_read.step["connection"]["id"] == str(connection.pk):
             categories.append(failed_read.cause.category)
-    return ErrorCategory.RATE_LIMIT in categories
+    return ErrorCategory.RATE_LIMIT in categories or str(connection.pk) in context.rate_limited_ids
 
 
 @transaction.atomic

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -9,7 +11,7 @@ from django.db import models
 
 
 class ReadinessState(models.TextChoices):
-    """The state of a check or an environment, worst first. `NOT_READY` means that a proposal would be refused."""
+    """The state of a check or an environment, worst first. `NOT_READY`: the rollback is known to fail."""
 
     NOT_READY = "not_ready", "Not ready"
     AT_RISK = "at_risk", "At risk"
@@ -25,6 +27,7 @@ class CheckName(models.TextChoices):
     CREDENTIALS = "credentials", "Credentials"
     RUNNER = "runner", "Runner"
     PLAYBOOK = "playbook", "Playbook"
+    PLAYBOOK_CHECKS = "playbook_checks", "Playbook checks"
     APPROVERS = "approvers", "Approvers"
     PAGING = "paging", "Paging"
     SCHEMA = "schema", "Database schema"
@@ -46,6 +49,7 @@ class CheckResult:
 
     `cause` identifies the problem across evaluations and environments, such as `credentials:<connection ID>`, so that
     it is notified once. `message` may be shown to everyone who can see the environment's internal details.
+    `fingerprint` identifies the request that failed, so that an inconclusive repeat of it keeps this result.
     """
 
     name: CheckName
@@ -53,6 +57,23 @@ class CheckResult:
     message: str
     cause: str = ""
     fix: Fix | None = None
+    fingerprint: str = ""
+
+
+def classify_failure(*, is_conclusive: bool, stops_run: bool) -> ReadinessState:
+    """Return the state for a failed test of something that a rollback uses.
+
+    A timeout, a rate limit or a server error is not conclusive. `stops_run` means that a required step is known to fail
+    for this reason, which is not so for an optional step, a follow-up check or an error that may not affect any step.
+    """
+    if not is_conclusive:
+        return ReadinessState.UNKNOWN
+    return ReadinessState.NOT_READY if stops_run else ReadinessState.AT_RISK
+
+
+def build_fingerprint(*request: object) -> str:
+    """Return a short hash of the JSON values that define a request."""
+    return hashlib.sha256(json.dumps(request, sort_keys=True, default=str).encode()).hexdigest()[:16]
 
 
 def get_worst_state(results: Iterable[CheckResult]) -> ReadinessState:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from apps.deployments.models import Environment
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
@@ -33,6 +33,7 @@ class ResultJson(TypedDict):
     cause: str
     fix: FixJson | None
     since: str
+    fingerprint: NotRequired[str]
 
 
 def merge_results(
@@ -62,22 +63,22 @@ def _serialize(stored: StoredResult) -> ResultJson:
     return {
         "name": result.name,
         "state": result.state,
-        "message": _make_storable(result.message),
+        "message": make_storable(result.message),
         "cause": result.cause,
-        "fix": {"instruction": _make_storable(fix.instruction), "url": fix.url} if fix else None,
+        "fix": {"instruction": make_storable(fix.instruction), "url": fix.url} if fix else None,
         "since": stored.since.isoformat(),
+        "fingerprint": result.fingerprint,
     }
 
 
 def _parse(entry: ResultJson) -> StoredResult:
     fix = Fix(entry["fix"]["instruction"], entry["fix"]["url"]) if entry["fix"] else None
-    result = CheckResult(
-        CheckName(entry["name"]), ReadinessState(entry["state"]), entry["message"], entry["cause"], fix
-    )
+    name, state = CheckName(entry["name"]), ReadinessState(entry["state"])
+    result = CheckResult(name, state, entry["message"], entry["cause"], fix, entry.get("fingerprint", ""))
     return StoredResult(result, datetime.fromisoformat(entry["since"]))
 
 
-def _make_storable(text: str) -> str:
+def make_storable(text: str) -> str:
     """Remove NUL and replace lone surrogates, which a provider's error can contain and Postgres rejects."""
     return text.replace("\x00", "").encode("utf-8", "replace").decode("utf-8")
 

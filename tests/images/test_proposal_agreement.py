@@ -1,4 +1,4 @@
-"""With images in a real registry, a proposal is refused exactly when readiness says not ready."""
+"""With images in a real registry, a proposal is refused exactly when a missing image makes it not ready."""
 
 import pytest
 

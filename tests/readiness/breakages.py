@@ -32,20 +32,24 @@ PREFIX_INPUT = "inputs: {prefix: {title: Prefix, required: true}}"
 
 @dataclass(frozen=True)
 class Breakage:
-    """`check` is the only check that may fail, if any. `inputs` are what a proposer would enter."""
+    """`check` is the only check that may fail, if any. `inputs` are what a proposer would enter.
+
+    `is_accepted` means that a proposal is accepted although the environment is not ready.
+    """
 
     apply: Callable
     state: str
     check: str
     inputs: dict
+    is_accepted: bool
 
 
 BREAKAGES = {}
 
 
-def breakage(state, check="", **inputs):
+def breakage(state, check="", *, is_accepted=False, **inputs):
     def register(function):
-        BREAKAGES[function.__name__] = Breakage(function, state, check, inputs)
+        BREAKAGES[function.__name__] = Breakage(function, state, check, inputs, is_accepted)
         return function
 
     return register
@@ -212,14 +216,33 @@ def deployment_freeze(scenario):
     freezes.freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Audit")
 
 
-@breakage("at_risk", "credentials")
+@breakage("not_ready", "credentials", is_accepted=True)
 def hosting_token_revoked(scenario):
     replace_token(scenario, "hosting")
 
 
-@breakage("at_risk", "credentials")
+@breakage("not_ready", "credentials", is_accepted=True)
 def flags_token_revoked(scenario):
     replace_token(scenario, "flags")
+
+
+@breakage("at_risk", "credentials")
+def token_of_optional_step_revoked(scenario):
+    use_steps(
+        scenario, ROLLBACK_STEP, "{name: Clear, use: cache.delete_prefix, with: {prefix: a}, on_failure: continue}"
+    )
+    replace_token(scenario, "cache")
+
+
+@breakage("at_risk", "credentials")
+def token_of_step_with_nothing_to_change_revoked(scenario):
+    Deployment.objects.update(flags=[])
+    replace_token(scenario, "flags")
+
+
+@breakage("not_ready", "playbook", is_accepted=True)
+def flag_of_required_step_deleted(scenario):
+    use_steps(scenario, "{name: Turn off, use: flags.flags_off, with: {flags: [no-such-flag]}}", ROLLBACK_STEP)
 
 
 @breakage("not_ready", "credentials")
@@ -244,7 +267,7 @@ def host_is_down(scenario):
     scenario.outside.inject_fault("status", slug="vercel", status=503, reads=True, times=100)
 
 
-@breakage("at_risk", "runner")
+@breakage("not_ready", "runner", is_accepted=True)
 def runner_not_online(scenario):
     runner, _ = runners.create_runner(scenario.organisation, by=SYSTEM, name="web-1", environments=["production"])
     connection = ConnectionFactory(
@@ -253,7 +276,7 @@ def runner_not_online(scenario):
     scenario.environment.connections.filter(role="hosting").update(connection=connection)
 
 
-@breakage("at_risk", "credentials")
+@breakage("not_ready", "credentials", is_accepted=True)
 def token_lost_write_permission(scenario):
     scenario.outside.update_settings("vercel", rights="read")
 

@@ -107,7 +107,7 @@ def test_token_of_a_message_step_is_reported_and_logged_only_when_it_changes(sce
     assert count_check_events() == 2
 
 
-@pytest.mark.parametrize(("status", "state"), [(401, "at_risk"), (403, "at_risk"), (503, "unknown")])
+@pytest.mark.parametrize(("status", "state"), [(401, "not_ready"), (403, "not_ready"), (503, "unknown")])
 def test_failure_that_polling_sees_overrides_a_recent_check(scenario, status, state):
     check(scenario.environment)
     scenario.outside.inject_fault("status", slug="vercel", status=status, reads=True, times=999)
@@ -120,9 +120,29 @@ def test_failure_that_polling_sees_overrides_a_recent_check(scenario, status, st
     assert check(scenario.environment)[0].state == "ready"
 
 
+@pytest.mark.parametrize("status", [429, 503])
+def test_inconclusive_check_keeps_a_rejection_until_the_credentials_are_replaced(scenario, status):
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=401, reads=True, times=999)
+    [rejection] = check(scenario.environment)
+    scenario.outside.control("faults", method="DELETE")
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=status, reads=True, times=999)
+    for _ in range(2):
+        assert check(scenario.environment, is_requested=True) == [rejection]
+    assert (rejection.state, len(get_connection(scenario, "flags").findings)) == ("not_ready", 2)
+
+    replace_token(scenario, "flags")
+    assert [result.state for result in check(scenario.environment)] == ["unknown"]
+
+
+def test_outage_that_hides_the_data_loss_of_a_step_is_unknown(scenario):
+    use_steps(scenario, ROLLBACK_STEP, "{name: Flush, use: cache.flush}")
+    scenario.outside.inject_fault("status", slug="upstash", status=503, reads=None, times=999)
+    assert {result.state for result in evaluate(scenario.environment)} == {"ready", "unknown"}
+
+
 def test_write_permission_is_needed_only_where_a_step_writes(scenario):
     scenario.outside.update_settings("vercel", rights="read")
-    assert check(scenario.environment)[0].state == "at_risk"
+    assert check(scenario.environment)[0].state == "not_ready"
 
     use_steps(scenario, '{name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}')
     assert check(scenario.environment)[0].state == "ready"

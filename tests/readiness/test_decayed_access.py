@@ -64,7 +64,7 @@ def test_lost_permission_is_reported_before_the_incident(
     run_scheduled_check(admin, minutes_later=360)
     readiness = run_scheduled_check(admin, minutes_later=3)
 
-    assert readiness["state"] == "at_risk"
+    assert readiness["state"] == "not_ready"
     assert [check["name"] for check in readiness["checks"] if check["state"] != "ready"] == ["credentials"]
     assert Notification.objects.count() > notification_count
     assert not Incident.objects.exists()

@@ -10,8 +10,8 @@ from apps.approvals.models import Rule
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host
 from apps.incidents.models import Incident
+from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
-from apps.readiness import evaluation
 from apps.readiness.results import CheckName
 from apps.rollbacks.models import Plan
 from apps.timeline.models import Event
@@ -174,3 +174,11 @@ def test_planner_failure_affects_only_the_playbook_check(scenario, monkeypatch, 
     failures = [(result.name, result.state) for result in evaluate(scenario) if result.cause]
     assert failures == [("playbook", "unknown")]
     assert [record.exc_info[0] for record in caplog.records if record.exc_info] == [ZeroDivisionError]
+
+
+def test_failed_read_of_a_required_step_outlasts_a_rate_limit(scenario):
+    use_playbook(scenario)
+    breakages.flag_of_required_step_deleted(scenario)
+    checking.run_check(scenario.environment)
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=429, reads=True, times=999)
+    assert [result.state for result in evaluate(scenario, "playbook")] == ["not_ready"]

@@ -1,4 +1,4 @@
-"""A real proposal is refused exactly when readiness says not ready, and one problem is reported with one cause."""
+"""A rollback that is refused or known to fail is not ready, and one problem is reported with one cause."""
 
 import pytest
 
@@ -16,11 +16,18 @@ __all__ = ["scenario"]
 
 
 @pytest.mark.parametrize("name", BREAKAGES)
-def test_proposal_is_refused_exactly_when_not_ready(scenario, name):
+def test_rollback_that_is_refused_or_known_to_fail_is_not_ready(scenario, name):
     breakage = BREAKAGES[name]
     use_playbook(scenario)
     breakage.apply(scenario)
-    assert_agreement(scenario.environment, scenario.incident.pk, breakage.state, breakage.check, breakage.inputs)
+    assert_agreement(
+        scenario.environment,
+        scenario.incident.pk,
+        breakage.state,
+        breakage.check,
+        breakage.inputs,
+        is_accepted=breakage.is_accepted,
+    )
 
 
 def test_readiness_reports_the_approver_that_scim_deactivated(scenario):

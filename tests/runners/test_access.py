@@ -81,13 +81,13 @@ def test_runner_check_agrees_with_proposals(start_team, server):
     Runner.objects.update(environment_ids=[])
     problems = team.list_problems()
     assert {problem.cause.partition(":")[0] for problem in problems} == {"runner_denied"}
-    assert [problem.state for problem in problems if problem.name == "runner"] == ["at_risk"]
+    assert [problem.state for problem in problems if problem.name == "runner"] == ["not_ready"]
 
     process.kill()
     set_last_seen(team.runner, seconds_ago=60)
     problems = team.list_problems()
     assert {problem.cause for problem in problems} == {f"runner:{team.runner.pk}"}
-    assert [problem.state for problem in problems if problem.name == "runner"] == ["at_risk"]
+    assert [problem.state for problem in problems if problem.name == "runner"] == ["not_ready"]
     assert team.propose().status_code == 201
 
 

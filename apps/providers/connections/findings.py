@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import NotRequired, TypedDict
 
-from rollback_portal.sdk.results import ErrorCategory, Finding
+from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES, ErrorCategory, Finding
 
 
 class StoredFinding(TypedDict):
@@ -20,6 +20,7 @@ class StoredFinding(TypedDict):
     category: NotRequired[str]
     expires_at: NotRequired[str]
     may_write: NotRequired[bool]
+    is_from_earlier_check: NotRequired[bool]
 
 
 StoredFindings = Sequence[StoredFinding]
@@ -29,6 +30,7 @@ def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings)
     """Return a connection check's findings as JSON.
 
     A failed check may not learn the provider account's names or the credentials' expiry, so copy them from `previous`.
+    A check that ended inconclusively also keeps the conclusive errors in `previous` that it did not test again.
     """
     stored = [_serialize_finding(finding) for finding in findings]
     first_error = next((finding for finding in stored if finding["level"] == "error"), None)
@@ -43,7 +45,24 @@ def serialize_findings(findings: Sequence[Finding], *, previous: StoredFindings)
         previous_expiry = get_expiry(previous)
         if previous_expiry:
             first_error["expires_at"] = previous_expiry.isoformat()
-    return stored
+    return [*stored, *_list_untested_errors(findings, previous)]
+
+
+def _list_untested_errors(findings: Sequence[Finding], previous: StoredFindings) -> list[StoredFinding]:
+    """Return the earlier errors that may still apply, such as a 401 after which the provider returned 429."""
+    if not any(finding.level == "error" and finding.category in INCONCLUSIVE_CATEGORIES for finding in findings):
+        return []
+    tested_codes = {finding.code for finding in findings if finding.category not in INCONCLUSIVE_CATEGORIES}
+    errors = []
+    for finding in previous:
+        is_conclusive_error = finding["level"] == "error" and finding.get("category") not in INCONCLUSIVE_CATEGORIES
+        if is_conclusive_error and finding.get("code") not in tested_codes:
+            error = finding.copy()
+            if not error.get("is_from_earlier_check"):
+                error["message"] = f"From an earlier check: {finding['message']}"
+                error["is_from_earlier_check"] = True
+            errors.append(error)
+    return errors
 
 
 def parse_findings(stored: StoredFindings) -> list[Finding]:

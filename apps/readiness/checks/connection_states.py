@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from apps.deployments.models import EnvironmentConnection
@@ -14,15 +14,17 @@ from apps.providers.connections.findings import parse_findings
 from apps.providers.models import Connection, RunnerState
 from apps.providers.runners import access_check
 from apps.providers.runners.environments import is_allowed
-from apps.readiness.context import CheckContext
+from apps.readiness.context import CheckContext, is_required
+from apps.readiness.results import ReadinessState, classify_failure
 from apps.rollbacks.planning.errors import StepRejectedError
 from rollback_portal.sdk.contract import ErrorCategory, Finding, Provider
-from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
+from rollback_portal.sdk.results import FIXABLE_CATEGORIES, INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
 
 MAX_PASSED_AGE = timedelta(hours=1)
 MAX_FAILED_AGE = timedelta(minutes=1)  # less than the delay after which a new problem is confirmed
 UNDECRYPTABLE_CODE, WITHHELD_CODE = "credentials-undecryptable", "credentials-withheld"
+NO_ACCESS_CODES = access_check.ACCESS_CODES | {UNDECRYPTABLE_CODE, WITHHELD_CODE}
 # A check that ended with one of these is disproved by any successful read.
 DISPROVABLE_CATEGORIES = INCONCLUSIVE_CATEGORIES | {ErrorCategory.CREDENTIALS}
 
@@ -32,12 +34,24 @@ class ConnectionState:
     """A connection and what is known about it.
 
     `is_changed` means that a step makes changes or sends messages through it. `findings` is empty unless it was tested.
+    `is_required` means that a required step uses it, and `requires_write` that such a step is an action.
     """
 
     connection: Connection
     provider: Provider
     is_changed: bool
     findings: Sequence[Finding] = ()
+    is_required: bool = False
+    requires_write: bool = False
+
+    def classify(self, error: Finding) -> ReadinessState:
+        """Return what an error means for a rollback. Only a loss of access is known to affect every step."""
+        if error.may_write is False:
+            stops_run = self.requires_write
+        else:
+            has_no_access = error.category in FIXABLE_CATEGORIES or error.code in NO_ACCESS_CODES
+            stops_run = self.is_required and has_no_access
+        return classify_failure(is_conclusive=error.category not in INCONCLUSIVE_CATEGORIES, stops_run=stops_run)
 
     @property
     def has_runner_target(self) -> bool:
@@ -47,12 +61,15 @@ class ConnectionState:
     @property
     def runner_error(self) -> Finding | None:
         """The error that the runner check reports."""
-        return _select_error([error for error in self._list_errors() if self._concerns_runner(error)])
+        return self._select_worst([error for error in self._list_errors() if self._concerns_runner(error)])
 
     @property
     def credentials_error(self) -> Finding | None:
         """The error that the credentials check reports."""
-        return _select_error([error for error in self._list_errors() if not self._concerns_runner(error)])
+        return self._select_worst([error for error in self._list_errors() if not self._concerns_runner(error)])
+
+    def _select_worst(self, errors: Sequence[Finding]) -> Finding | None:
+        return min(errors, key=lambda error: ReadinessState.values.index(self.classify(error)), default=None)
 
     def _list_errors(self) -> list[Finding]:
         """Return the errors, ignoring a missing write permission if the playbook only reads the connection."""
@@ -80,12 +97,20 @@ def list_connection_states(context: CheckContext, *, only_with_runner: bool = Fa
     written_ids = {link.connection_id for link in ordered_links if link.role in written_roles}
     hosting_ids = {link.connection_id for link in ordered_links if link.role == "hosting"}
     unique_connections = dict.fromkeys(link.connection for link in ordered_links)  # one can have several roles
-    return [
-        _build_state(
+    required_steps = [step for step in context.steps if is_required(step)]
+    action_roles = {step.role for step in required_steps if isinstance(step, ActionStep)}
+    check_roles = {step.check.role for step in required_steps if isinstance(step, CheckStep)}
+
+    states = []
+    for connection in unique_connections:
+        state = _build_state(
             context, connection, playbook_writes=connection.pk in written_ids, is_host=connection.pk in hosting_ids
         )
-        for connection in unique_connections
-    ]
+        roles = {link.role for link in ordered_links if link.connection_id == connection.pk}
+        requires_write = bool(roles & action_roles)
+        is_used = requires_write or bool(roles & check_roles)
+        states.append(replace(state, is_required=is_used, requires_write=requires_write))
+    return states
 
 
 def _list_written_roles(context: CheckContext) -> set[str]:
@@ -186,11 +211,3 @@ def _list_failed_ids(context: CheckContext) -> set[str]:
     if isinstance(context.plan.refusal, StepRejectedError):
         connection_ids.add(context.plan.refusal.connection_id)
     return connection_ids
-
-
-def _select_error(errors: Sequence[Finding]) -> Finding | None:
-    """Return the first error that is conclusive, else the first one."""
-    for error in errors:
-        if error.category not in INCONCLUSIVE_CATEGORIES:
-            return error
-    return errors[0] if errors else None

@@ -1,7 +1,4 @@
-"""Checks the credentials of every connection that the playbook uses, and when they expire.
-
-The worst result is `at_risk`. The playbook check escalates it to `not_ready` if the planner refuses because of it.
-"""
+"""Checks the credentials of every connection that the playbook uses, and when they expire."""
 
 from __future__ import annotations
 
@@ -58,7 +55,6 @@ def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -
     connection = state.connection
     provider_name = state.provider.name
     subject = f"the credentials of “{connection.name}”"
-    readiness_state = ReadinessState.AT_RISK
     if error.code == WITHHELD_CODE:
         message = f"The credentials of “{connection.name}” are withheld because its destination changed."
         instruction = "Enter the credentials again, or request their release."
@@ -66,7 +62,6 @@ def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -
         message = f"The portal cannot decrypt {subject}."
         instruction = "Restore the key in ENCRYPTION_KEYS, or enter the credentials again."
     elif error.category in INCONCLUSIVE_CATEGORIES:
-        readiness_state = ReadinessState.UNKNOWN
         message = f"{provider_name} gave no usable response, so {subject} could not be tested."
         instruction = "Check the provider's status and the connection's URL, then check again."
     elif error.category == ErrorCategory.CREDENTIALS:
@@ -85,7 +80,7 @@ def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -
         message = f"The connection “{connection.name}” failed its check."
         instruction = "Fix the error that the connection's page shows."
     fix = Fix(instruction, reverse("providers:connection", args=[connection.pk]))
-    return CheckResult(CheckName.CREDENTIALS, readiness_state, message, get_credentials_cause(connection), fix)
+    return CheckResult(CheckName.CREDENTIALS, state.classify(error), message, get_credentials_cause(connection), fix)
 
 
 def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:

@@ -1,7 +1,7 @@
 """Reports the result of planning the default playbook.
 
-A refused proposal is not ready. A freeze or a failed read does not refuse one, since approvals can be collected while
-it is dealt with, so it is only at risk. A problem that an earlier check has found is reported under that check.
+A refused proposal or a required step that cannot run is not ready. A freeze only delays the run, so it is at risk.
+A problem that an earlier check has found is reported under that check.
 """
 
 from __future__ import annotations
@@ -18,12 +18,13 @@ from apps.deployments.connection_roles import ROLES
 from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
 from apps.deployments.models import Freeze
 from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers.models import Connection
 from apps.readiness.checks.backup import get_missing_backup_cause
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.links import get_dry_run_url
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, build_fingerprint, classify_failure
 from apps.rollbacks.advice.plan_preview import FailedRead, PlanPreview
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.available_playbooks import list_with_missing_roles
@@ -32,7 +33,8 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal
 from apps.rollbacks.planning.provider_state import is_access_failure
 from apps.rollbacks.verification.provider_checks import is_provider_check
-from rollback_portal.sdk.results import FIXABLE_CATEGORIES
+from rollback_portal.sdk.contract import IdempotencyClass
+from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 
 REFUSAL_MESSAGE = "A proposal would be refused."
 DRY_RUN_INSTRUCTION = "Fix this problem or edit the playbook, then confirm it with a dry run."
@@ -156,12 +158,13 @@ def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> C
     message = f"{REFUSAL_MESSAGE} {refusal.message}"
     if isinstance(refusal, StepRejectedError):
         connection = _get_connection(context, refusal.connection_id)
-        connection_result = build_connection_result(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, connection)
+        state = classify_failure(is_conclusive=refusal.is_conclusive, stops_run=True)
+        connection_result = build_connection_result(CheckName.PLAYBOOK, state, message, connection)
         if earlier_result := _find_rejection_reason(context, refusal, connection.pk, connection_result.cause):
-            # Another check has found the reason, such as bad credentials, so raise its result to not ready.
+            # Another check has found the reason, such as bad credentials, so report the refusal under its result.
             message = f"{earlier_result.message} {REFUSAL_MESSAGE}"
-            return replace(earlier_result, state=ReadinessState.NOT_READY, message=message)
-        if refusal.is_access_failure:  # the connection is at fault, not the step
+            return replace(earlier_result, state=state, message=message)
+        if refusal.is_access_failure or not refusal.is_conclusive:  # the connection is at fault, not the step
             return connection_result
 
     cause = _get_cause(context, "plan_refused")
@@ -188,18 +191,25 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
     connection = _get_connection(context, step["connection"]["id"])
     message = f"Step {step['position']} ({step['name']}): {failed_read.message}"
     is_connection_failure = is_access_failure(failed_read.cause)
-    # An outage may pass, so readiness is only unknown. Bad credentials, permissions or quotas last until someone acts.
-    is_transient = is_connection_failure and failed_read.cause.category not in FIXABLE_CATEGORIES
-    state = ReadinessState.UNKNOWN if is_transient else ReadinessState.AT_RISK
+    is_conclusive = failed_read.cause.category not in INCONCLUSIVE_CATEGORIES
+    fingerprint = build_fingerprint(step["connection"], step["name"], context.revision and context.revision.pk)
+    if not is_conclusive and (previous_result := context.find_previous_result(fingerprint)):
+        return previous_result
+    # Any other action is not sent until its state can be read.
+    may_run_unread = step["idempotency_class"] == IdempotencyClass.UNREPEATABLE and not is_connection_failure
+    stops_run = step["on_failure"] != OnFailure.CONTINUE and not may_run_unread
+    state = classify_failure(is_conclusive=is_conclusive, stops_run=stops_run)
 
     connection_failure_result = build_connection_result(CheckName.PLAYBOOK, state, message, connection)
     if earlier_result := _find_earlier_result(context, connection_failure_result.cause):
         # Another check has reported this connection. Repeat its result; duplicates are merged to the worse state.
-        return replace(earlier_result, state=state)
-    if is_connection_failure:
-        return connection_failure_result
-    grouping_key = f"step_unreadable:{connection.pk}"
-    return CheckResult(CheckName.PLAYBOOK, state, message, grouping_key, _build_dry_run_fix(context))
+        is_explained = earlier_result.state != ReadinessState.UNKNOWN or not is_conclusive
+        if is_explained:
+            return replace(earlier_result, state=state)
+    result = connection_failure_result
+    if not is_connection_failure:
+        result = replace(result, cause=f"step_unreadable:{connection.pk}", fix=_build_dry_run_fix(context))
+    return replace(result, fingerprint=fingerprint) if is_conclusive else result
 
 
 def _find_earlier_result(context: CheckContext, cause: str) -> CheckResult | None:

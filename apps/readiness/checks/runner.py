@@ -19,7 +19,7 @@ from apps.providers.runners.environments import get_denial
 from apps.readiness.checks.connection_problems import get_credentials_cause, get_runner_cause
 from apps.readiness.checks.connection_states import ConnectionState, list_connection_states
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, classify_failure
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
@@ -48,15 +48,16 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
     assert runner is not None
     runner_url = reverse("providers:runner", args=[runner.pk])
     runner_state = runner.state
+    unavailable_state = classify_failure(is_conclusive=True, stops_run=state.is_required)
     if runner_state != RunnerState.ONLINE:
         message = f"The runner “{runner}” is {str(runner_state.label).lower()}."
         fix = Fix(INSTRUCTION_BY_STATE[runner_state], runner_url)
-        return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, get_runner_cause(runner), fix)
+        return CheckResult(CheckName.RUNNER, unavailable_state, message, get_runner_cause(runner), fix)
     if denial := get_denial(runner, context.environment.to_ref()):
         cause = f"runner_denied:{runner.pk}:{context.environment.pk}"  # a key that groups results with one root cause
         _attribute_failures(context, state, cause)  # group the connection's failed calls under the same key
         fix = Fix("Allow the runner in this environment.", runner_url)
-        return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, denial, cause, fix)
+        return CheckResult(CheckName.RUNNER, unavailable_state, denial, cause, fix)
     if error := state.runner_error:
         result = _build_error_result(state, runner, error)
         _attribute_failures(context, state, result.cause)
@@ -113,7 +114,7 @@ def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) 
     else:
         message = f"The runner “{runner}” cannot use “{connection.name}”."
         fix = Fix("Fix the error that the connection's page shows.", url)
-    return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, cause, fix)
+    return CheckResult(CheckName.RUNNER, state.classify(error), message, cause, fix)
 
 
 def _describe_passed(states: list[ConnectionState]) -> str:

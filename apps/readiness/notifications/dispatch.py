@@ -123,8 +123,7 @@ def _record_failures(cause: str, problems: Sequence[Problem], audience: Audience
         change = _record_failure(cause, recipient, recipient_problems)
         if change is None:
             continue
-        blocks_rollbacks = change.state == ReadinessState.NOT_READY
-        if not blocks_rollbacks and audience.gets_outage_message(recipient, cause):
+        if audience.gets_outage_message(recipient, cause):
             continue  # the cause is a runner outage, which is reported to this recipient separately
         entries.append(RecipientChange(recipient, change))
     return entries

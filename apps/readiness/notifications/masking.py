@@ -21,6 +21,7 @@ MASKED_CHECKS_BY_CODE = {
         CheckName.APPROVERS,
         CheckName.DRILL,
         CheckName.PLAYBOOK,
+        CheckName.PLAYBOOK_CHECKS,
     ),
     "no_proposer": (CheckName.APPROVERS,),
     "no_approver": (CheckName.APPROVERS,),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from functools import partial
 
@@ -27,6 +27,7 @@ from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES
+from rollback_portal.sdk.results import ErrorCause
 
 TIMEOUT_SECONDS = 3.0  # for all checks together
 MAX_CONCURRENT_CHECKS = 6
@@ -41,15 +42,25 @@ def evaluate_preconditions(steps: Sequence[StepSpec], policy: ReadPolicy) -> Ite
     The yielded list is filled when the block ends. A check that has no result in time is reported as unknown.
     """
     specs = list_preconditions(steps)
-    deadline = time.monotonic() + TIMEOUT_SECONDS
     findings: list[Finding] = []
+    with run_checks(specs, policy, TIMEOUT_SECONDS) as results:
+        yield findings
+    # Raises InvalidInputError if a check failed in a way that would make the rollback fail.
+    findings += [_build_finding(spec, result) for spec, result in zip(specs, results, strict=True)]
+
+
+@contextmanager
+def run_checks(specs: Sequence[StepSpec], policy: ReadPolicy, timeout_seconds: float) -> Iterator[list[CheckResult]]:
+    """Run each check once during the `with` block, and fill the yielded list with their results when it ends."""
+    deadline = time.monotonic() + timeout_seconds
+    results: list[CheckResult] = []
     pool = ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="preconditions")
     try:
         futures = [pool.submit(_run_in_thread, _prepare_check(spec, policy)) for spec in specs]
-        yield findings
+        yield results
         wait(futures, max(0.0, deadline - time.monotonic()))
-        # Raises InvalidInputError if a check failed in a way that would make the rollback fail.
-        findings += [_build_finding(spec, _get_result(future)) for spec, future in zip(specs, futures, strict=True)]
+        timed_out = unknown_result(f"No response within {timeout_seconds:g}s.")
+        results += [future.result() if future.done() else timed_out for future in futures]
     finally:
         pool.shutdown(wait=False, cancel_futures=True)
 
@@ -105,8 +116,11 @@ def _run_url_check(environment: Environment, check: CheckSpec) -> CheckResult:
     url_result = run_check(environment, check)
     is_transient = url_result.status is None or url_result.status >= 500 or url_result.status in NON_DEFINITIVE_STATUSES
     is_transient_failure = is_transient and not url_result.ok  # a check that expects an error status can still pass
-    if url_result.is_unknown or is_transient_failure:
+    if url_result.is_unknown:
         return CheckResult(passed=None, message=url_result.message)
+    if is_transient_failure:
+        cause = ErrorCause.from_status(url_result.status) if url_result.status else None
+        return CheckResult(passed=None, message=url_result.message, cause=cause)
     return CheckResult(passed=url_result.ok, message=url_result.message)
 
 
@@ -115,10 +129,6 @@ def _run_in_thread(check: Check) -> CheckResult:
         return check()
     finally:
         connections.close_all()
-
-
-def _get_result(future: Future[CheckResult]) -> CheckResult:
-    return future.result() if future.done() else unknown_result(f"No response within {TIMEOUT_SECONDS:g}s.")
 
 
 def _build_finding(spec: StepSpec, check_result: CheckResult) -> Finding:

@@ -29,7 +29,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     Risk,
 )
-from rollback_portal.sdk.results import ErrorCategory, ErrorCause
+from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES, ErrorCategory, ErrorCause
 
 MAX_CONCURRENT_READS = 6
 
@@ -54,6 +54,7 @@ class PartReading:
     call: ActionCall
     findings: list[Finding] = field(default_factory=list)
     blockers: Sequence[str] = ()
+    preview_error: ErrorCategory | None = None  # why a destructive step's data loss could not be read
     observation: Observation | None = None
     skip_reason: str = ""  # why it is not read now
     has_explicit_timeout: bool = False  # the playbook sets the step's timeout
@@ -69,6 +70,7 @@ class PartReading:
             " ".join(self.blockers),
             connection_id=self.spec["connection"]["id"],
             is_access_failure=self.observation is not None and is_access_failure(self.observation.cause),
+            is_conclusive=self.preview_error not in INCONCLUSIVE_CATEGORIES,
         )
 
 
@@ -157,6 +159,7 @@ def _add_destructive_preview(reading: PartReading) -> None:
     """Store what a destructive call would lose, and any reasons why it cannot run, for the plan."""
     review = review_destructive_call(reading.provider, reading.access, reading.call)
     reading.blockers = review.blockers
+    reading.preview_error = review.error_category
     if review.preview:
         previews_by_part = reading.spec["airlock"]  # the stored key for data loss previews
         previews_by_part[reading.call.part] = serialize_preview(review.preview)
@@ -202,6 +205,7 @@ class DestructiveReview:
 
     preview: DestructivePreview | None
     blockers: Sequence[str] = ()
+    error_category: ErrorCategory | None = None
 
 
 def review_destructive_call(provider: Provider, access: ConnectionConfig, call: ActionCall) -> DestructiveReview:
@@ -209,7 +213,7 @@ def review_destructive_call(provider: Provider, access: ConnectionConfig, call: 
     try:
         preview = provider.preview_data_loss(access, call)
     except ProviderError as error:
-        return DestructiveReview(None, (f"{error} {UNKNOWN_LOSS_MESSAGE}",))
+        return DestructiveReview(None, (f"{error} {UNKNOWN_LOSS_MESSAGE}",), error.category)
     except Exception as error:
         logger.exception("%s: internal error while previewing the data loss of %s", provider.slug, call.action)
         message = f"Could not parse the response from {provider.name} ({type(error).__name__}). {UNKNOWN_LOSS_MESSAGE}"

@@ -210,13 +210,12 @@ def test_chat_is_told_only_of_its_own_environments_and_never_if_outsiders_read_i
     assert headlines == {chats[name]: f"portal {name} cannot be rolled back." for name in ("eu", "us")}
 
 
-def test_offline_runner_is_left_to_the_outage_message_unless_it_refuses_proposals(regions, persist):
+def test_offline_runner_is_left_to_the_outage_message(regions, persist):
     production = regions[0]
     runner, _ = create_runner(production.organisation, by=SYSTEM, name="web-1", environments=["production"])
     Runner.objects.update(enrolled_at=timezone.now())
     ConnectionFactory(organisation=runner.organisation, provider="script", settings={"target": "web"}, runner=runner.pk)
-    offline = build_failure(CheckName.RUNNER, ReadinessState.AT_RISK, get_runner_cause(runner))
+    offline = build_failure(CheckName.RUNNER, ReadinessState.NOT_READY, get_runner_cause(runner))
     assert persist([production], offline) == []
     (resolution,) = persist([production])
     assert "resolved" in resolution.subject
-    assert len(persist([production], build_failure(CheckName.RUNNER, cause=offline.cause))) == 1

@@ -10,7 +10,7 @@ from apps.readiness.results import get_worst_state
 from tests.accounts.conftest import make_api_client
 
 
-def assert_agreement(environment, incident_id, state, check, inputs=None):
+def assert_agreement(environment, incident_id, state, check, inputs=None, *, is_accepted=False):
     """Evaluate the environment, then have every user propose the default rollback until one succeeds."""
     environment = Environment.objects.get(pk=environment.pk)
     results = evaluate(environment, is_requested=True)
@@ -25,7 +25,7 @@ def assert_agreement(environment, incident_id, state, check, inputs=None):
             break
     is_refused = responses[-1].status_code != 201
     details = (failures, [response.json().get("detail") for response in responses])
-    assert is_refused == (get_worst_state(results) == "not_ready"), details
+    assert is_refused == (get_worst_state(results) == "not_ready" and not is_accepted), details
     assert get_worst_state(results) == state, details
     causes = {failure.cause for failure in failures}
     if is_refused:  # a required input also leaves the plan partly unchecked

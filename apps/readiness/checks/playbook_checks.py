@@ -1,0 +1,163 @@
+"""Runs the playbook's read-only checks against the healthy live release, to find one that cannot pass.
+
+While the release is not known to be healthy, a failure would say nothing about the check, so stored results are used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
+
+from django.template.defaultfilters import pluralize
+from django.urls import reverse
+
+from apps.deployments import events as deployment_events
+from apps.deployments.models import Environment
+from apps.deployments.verification import VerificationState
+from apps.health.status import get_health
+from apps.incidents.models import Incident
+from apps.readiness.checks.check_records import RECORDS_ADAPTER, CheckOutcome, CheckRecord, build_record
+from apps.readiness.checks.check_selection import LiveCheck, select_checks
+from apps.readiness.context import CheckContext
+from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, classify_failure
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.preconditions import run_checks
+from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.isolation.row_security import release_connection
+from apps.timeline.models import Event
+from rollback_portal.sdk.contract import ErrorCategory
+
+TIMEOUT_SECONDS = 30.0  # for all checks together
+FAILURE_INSTRUCTION = "Correct the check in the playbook, or fix what it tests. Then check again."
+INSTRUCTION_BY_OUTCOME = {
+    CheckOutcome.DENIED: "Give the connection access to what the check reads, or correct the check in the playbook.",
+    CheckOutcome.UNKNOWN: "Check again. If it persists, let the portal's requests through, or check something else.",
+}
+
+
+def run(context: CheckContext) -> Iterator[CheckResult]:
+    """Yield each failing check, or one ready result. Yield nothing if no check has been run."""
+    if context.definition is None:
+        return
+    checks, skipped_count = select_checks(context)
+    records = _refresh_records(context, checks)
+    refusal = context.plan.refusal if context.plan else None
+    has_failed_precondition = refusal is not None and refusal.code == "precondition_failed"
+
+    problems = []
+    passed_count = 0
+    for check in checks:
+        record = records.get(check.fingerprint)
+        if record is None or record.outcome == CheckOutcome.NO_DATA:
+            skipped_count += 1
+        elif record.outcome == CheckOutcome.PASSED:
+            passed_count += 1
+        elif not (check.is_precondition and has_failed_precondition):  # the playbook check reports that refusal
+            problems.append(_build_problem(context, check, record))
+    yield from problems
+    if passed_count and not problems:
+        latest = max(records.values(), key=lambda record: record.observed_at)
+        message = f"{passed_count} check{pluralize(passed_count)} passed while {latest.version} was live."
+        if skipped_count:
+            message += f" {skipped_count} could not be tested in advance."
+        yield CheckResult(CheckName.PLAYBOOK_CHECKS, ReadinessState.READY, message)
+
+
+def _refresh_records(context: CheckContext, checks: Sequence[LiveCheck]) -> dict[str, CheckRecord]:
+    """Run the checks that are due if the live release is healthy, and return the records of all that have been run."""
+    environment = context.environment
+    stored = RECORDS_ADAPTER.validate_python(context.stored.check_records)
+    specs = {check.fingerprint: check.spec for check in checks}
+    records = {fingerprint: record for fingerprint, record in stored.items() if fingerprint in specs}
+    due_fingerprints = _list_due(context, list(specs), records)
+    if not due_fingerprints or not _is_healthy_and_settled(context):
+        return records
+
+    assert environment.live is not None
+    policy = ReadPolicy(environment, context.requester, frozenset(), is_dry_run=False, runs_custom_reads=False)
+    with run_checks([specs[fingerprint] for fingerprint in due_fingerprints], policy, TIMEOUT_SECONDS) as results:
+        release_connection()  # do not hold a database connection while waiting for the responses
+    for fingerprint, result in zip(due_fingerprints, results, strict=True):
+        spec = specs[fingerprint]
+        attempt = build_record(spec, result, environment.live, context.now)
+        records[fingerprint] = records[fingerprint].update(attempt) if fingerprint in records else attempt
+        if "connection" in spec and result.cause and result.cause.category == ErrorCategory.RATE_LIMIT:
+            context.rate_limited_ids.add(spec["connection"]["id"])
+    rows = EnvironmentReadiness.objects.filter(environment=environment)
+    rows.update(check_records=RECORDS_ADAPTER.dump_python(records, mode="json"))
+    return records
+
+
+def _list_due(context: CheckContext, fingerprints: list[str], records: Mapping[str, CheckRecord]) -> list[str]:
+    """Return the checks that are new or due, or that last ran before the release or the environment changed."""
+    if context.is_requested or not records:
+        return fingerprints
+    environment = context.environment
+    changed_at = _get_last_change_at(environment)
+    current_fingerprints = {
+        fingerprint
+        for fingerprint, record in records.items()
+        if record.attempted_release_id == str(environment.live_id)
+        and (changed_at is None or changed_at < record.attempted_at)
+        and not record.is_due(context.now, is_continuous=environment.monitoring.is_continuous)
+    }
+    return [fingerprint for fingerprint in fingerprints if fingerprint not in current_fingerprints]
+
+
+def _get_last_change_at(environment: Environment) -> datetime | None:
+    changes = Event.objects.filter(
+        organisation=environment.organisation_id,
+        subject_kind=get_subject_kind(Environment),
+        subject_id=str(environment.pk),
+        kind=deployment_events.ENVIRONMENT_CHANGED.name,
+    )
+    return changes.order_by("-seq").values_list("occurred_at", flat=True).first()
+
+
+def _is_healthy_and_settled(context: CheckContext) -> bool:
+    """Return whether the live release is healthy, with no rollout, warm-up, incident or rollback in progress."""
+    environment = context.environment
+    live = environment.live
+    if live is None or live.good is False or live.verification_state == VerificationState.FAILED:
+        return False
+    if environment.desired_id or environment.stuck_reason or environment.live_problem:
+        return False
+    warm_up = timedelta(seconds=environment.monitoring.warm_up_seconds)
+    if environment.live_since and context.now < environment.live_since + warm_up:
+        return False
+    if live.verification_state == VerificationState.PENDING and not context.is_requested:
+        return False  # recent samples may be of the previous release, and the verdict causes another evaluation
+
+    health_state = get_health(environment, context.now).state
+    is_verified = live.verification_state == VerificationState.VERIFIED
+    is_healthy = health_state == "in_order" or (health_state == "unmeasured" and is_verified)
+    return (
+        is_healthy
+        and not Incident.objects.active().affecting(environment).exists()
+        and not Rollback.objects.active().filter(environment=environment).exists()
+    )
+
+
+def _build_problem(context: CheckContext, check: LiveCheck, record: CheckRecord) -> CheckResult:
+    """Describe a check that did not pass. It is not ready only once it has failed twice and would fail the run."""
+    assert context.revision is not None
+    stops_run = False
+    if record.outcome in INSTRUCTION_BY_OUTCOME:
+        message = f"{check.label} could not be evaluated: {record.message}"
+    else:
+        message = f"{check.label} failed while {record.version} was live: {record.message}"
+    if record.outcome == CheckOutcome.FAILED and check.stops_run:
+        if context.target and record.passed_release_id == str(context.target.pk):
+            message += f" It passed on {context.target.version}, so it would fail a rollback of the next release."
+        elif record.is_confirmed:
+            stops_run = True
+            message += " A rollback would fail at this step."
+        else:
+            message += " It will be repeated to confirm this."
+    state = classify_failure(is_conclusive=record.outcome != CheckOutcome.UNKNOWN, stops_run=stops_run)
+    instruction = INSTRUCTION_BY_OUTCOME.get(record.outcome, FAILURE_INSTRUCTION)
+    fix = Fix(instruction, reverse("playbooks:playbook", args=[context.revision.playbook.slug]))
+    cause = f"playbook_check:{context.environment.pk}:{check.fingerprint}"
+    return CheckResult(CheckName.PLAYBOOK_CHECKS, state, message, cause, fix)
