@@ -26,15 +26,15 @@ from apps.core.task_isolation import load_rows, process_batch, process_each
 from apps.deployments.models import Environment
 from apps.deployments.production.live_sync import apply_url_reports
 from apps.deployments.runner_assignments import find_probe_route
-from apps.health import http, readings, served_version
+from apps.health import http, rounds, served_version
+from apps.health.definition import get_version_path, list_round_paths
 from apps.health.models import ProbeRound
-from apps.health.redirects import RedirectChain, follow_urls
+from apps.health.probing import PathResult, probe_paths
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, record_event
 
 DEFAULT_INTERVAL_SECONDS = 10.0
 MIN_INTERVAL_SECONDS = 2.0
-MAX_DETAIL_LENGTH = 300
 # SQL expression for the probe interval of environment row `e`. Tolerates any value in the JSON field.
 INTERVAL_SQL = f"""least(3600, greatest({MIN_INTERVAL_SECONDS},
     CASE WHEN jsonb_typeof(e.probe->'every_seconds') = 'number'
@@ -49,15 +49,14 @@ ERROR_RATE_WINDOW = timedelta(seconds=60)  # threshold crossings are evaluated o
 class PendingRound:
     """A probe round in flight.
 
-    The first `probe_count` results count towards the error rate. A request to `version_url` follows them, unless they
-    include it.
+    The first `probe_count` results count towards the error rate. A request to the version endpoint follows them, unless
+    they include it.
     """
 
     environment: Environment
     started_at: datetime
-    futures: Sequence[Future[list[RedirectChain]]]
+    futures: Sequence[Future[list[PathResult]]]
     probe_count: int
-    version_url: str
 
     @property
     def is_done(self) -> bool:
@@ -151,33 +150,31 @@ def _create_missing_probes(now: datetime) -> None:
 
 
 def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:
-    """Start one round of requests: the environment's probe URLs, plus its version endpoint unless already included."""
-    urls = http.list_probe_urls(environment)
-    probe_count = len(urls)  # only these count towards the error rate
-    version_endpoint = environment.serving  # empty if none is configured
-    version_url = http.build_url(environment, version_endpoint) if version_endpoint else ""
-    if version_url and version_url not in urls:
-        urls.append(version_url)
+    """Start one round of requests: the environment's paths, plus its version endpoint unless already included."""
+    paths = list_round_paths(environment)
+    probe_count = len(paths)
+    if (version_path := get_version_path(environment)) and version_path not in paths:
+        paths.append(version_path)
 
     # If the environment is hosted through a runner (a remote agent), that sends all the requests as one job.
     has_runner = any(link.connection.runner_id for link in environment.connections.all())  # prefetched
     runner_route = find_probe_route(environment) if has_runner else None
-    batches = [urls] if runner_route else [[url] for url in urls]
-    futures = [executor.submit(follow_urls, batch, runner_route) for batch in batches]
-    return PendingRound(environment, now, futures, probe_count, version_url)
+    batches = [paths] if runner_route else [[path] for path in paths]
+    futures = [executor.submit(probe_paths, environment, runner_route, batch) for batch in batches]
+    return PendingRound(environment, now, futures, probe_count)
 
 
-def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
+def _store_rounds(finished: Sequence[PendingRound]) -> list[ProbeRound]:
     """Save finished probe rounds, then record the versions they observed and any error rate threshold crossings.
 
     An error for one environment is logged and does not affect the others.
     """
-    probe_rounds = process_each(rounds, _build_probe_round, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)
+    probe_rounds = process_each(finished, _build_probe_round, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)
     stored_rounds = process_batch(
         probe_rounds, ProbeRound.objects.bulk_create, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL
     )
 
-    environments_by_id = {pending.environment.pk: pending.environment for pending in rounds}
+    environments_by_id = {pending.environment.pk: pending.environment for pending in finished}
     version_reports = [
         (environments_by_id[probe_round.environment_id], probe_round.version, probe_round.at)
         for probe_round in stored_rounds
@@ -192,39 +189,16 @@ def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
 
 
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
-    """Summarise a finished round of probe requests as a row for the caller to save in bulk."""
-    all_chains = [chain for future in finished.futures for chain in future.result()]
-    probe_chains = all_chains[: finished.probe_count]  # without any extra request to the version endpoint
-    # Ignore results that say nothing about the service, such as a failed DNS lookup.
-    counted_chains = [chain for chain in probe_chains if chain.final.is_measured]
-    failures = [chain for chain in counted_chains if chain.failed]
-    # Latency is measured before any redirect, as in release verification, which uses it as a baseline.
-    latencies_ms = [round(chain.first.response.seconds * 1000) for chain in counted_chains if chain.first.response]
-    detail = ""
-    if failures:
-        detail = failures[0].summary
-    elif probe_chains and not counted_chains:  # report why nothing was counted
-        detail = probe_chains[0].summary
-
-    version_chain = next((chain for chain in all_chains if chain.first.url == finished.version_url), None)
-    version = served_version.find_version(version_chain, finished.environment.serving).version if version_chain else ""
-    return ProbeRound(
-        organisation_id=finished.environment.organisation_id,
-        environment=finished.environment,
-        at=finished.started_at,
-        requests=len(counted_chains),
-        failures=len(failures),
-        slowest_ms=max(latencies_ms, default=None),
-        version=version or "",
-        detail=detail[:MAX_DETAIL_LENGTH],
-    )
+    results = [result for future in finished.futures for result in future.result()]
+    version = served_version.find_version_among(results, finished.environment)
+    return rounds.build_round(finished.environment, results[: finished.probe_count], finished.started_at, version)
 
 
 def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
     """Record an event for each environment whose error rate has crossed its threshold in either direction."""
     environments_by_id = {environment.pk: environment for environment in environments}
     now = database_now()
-    error_rates = readings.get_error_rates_since(environments_by_id, now - ERROR_RATE_WINDOW)
+    error_rates = rounds.total_by_environment(environments_by_id, now - ERROR_RATE_WINDOW)
     probes = Probe.objects.filter(environment__in=list(environments_by_id))
     for environment_id, was_failing in probes.values_list("environment", "failing"):
         if environment_id not in error_rates:
@@ -235,7 +209,7 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
             _record_threshold_crossing(environment, now)  # rechecks under a lock
 
 
-def _is_failing(environment: Environment, errors: readings.RecentErrors, was_failing: bool) -> bool:
+def _is_failing(environment: Environment, errors: rounds.RoundTotals, was_failing: bool) -> bool:
     """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
     min_failed_rounds = 1 if was_failing else 2
     return errors.percent > environment.error_limit_percent and errors.failed_rounds >= min_failed_rounds
@@ -245,7 +219,7 @@ def _is_failing(environment: Environment, errors: readings.RecentErrors, was_fai
 def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
     """Record one event when the error rate over ERROR_RATE_WINDOW has crossed the threshold in either direction."""
     probe = Probe.objects.select_for_update(no_key=True).filter(environment=environment).first()
-    recent_errors = readings.get_error_rates_since([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
+    recent_errors = rounds.total_by_environment([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
     if probe is None or recent_errors is None:
         return
     failing = _is_failing(environment, recent_errors, probe.failing)

@@ -10,14 +10,18 @@ from urllib.parse import parse_qsl, urlsplit
 
 from apps.deployments.models import Environment
 from apps.deployments.runner_assignments import find_probe_route
-from apps.health.http import ProbeResult, build_url, list_probe_urls, probe_url
-from apps.health.redirects import RedirectChain, StopReason, follow_url, follow_urls
+from apps.health.definition import build_url, list_round_paths
+from apps.health.http import ProbeResult, probe_url
+from apps.health.probing import PathResult, probe_paths, total_by_path
+from apps.health.redirects import RedirectChain, StopReason, follow_url
+from apps.health.responses import Responder
 from apps.providers.runners.probe_route import ProbeRoute
 from rollback_portal.sdk import http_client
 
 MAX_EXCERPT_LENGTH = 200  # displayed characters of a response
 MIN_SAMPLE_SIZE = 20  # requests needed for an error rate
 ALLOWED_METHODS = frozenset({"GET", "HEAD", "POST"})
+BLOCKING_RESPONDERS = frozenset({Responder.CHALLENGE, Responder.RATE_LIMIT, Responder.SIGN_IN})
 
 Reading = tuple[str, str]
 
@@ -100,10 +104,14 @@ def _check_response(
         return _build_unreadable_result(replace(chain.final, error=chain.summary))
 
     is_public_url = url.rstrip("/") == environment.public_url.rstrip("/")
+    result = PathResult(url, chain, environment.monitoring.is_static)
+    is_expected_refusal = response.status == expected_status and not response.ok
+    if chain.responder in BLOCKING_RESPONDERS and not is_expected_refusal:
+        return _build_unknown_result(f"{result.summary}. {result.advice}", response.status)
     if chain.stop_reason:
         # The default playbook's check asks only whether the public URL is up.
         is_availability_check = is_public_url and expected_status == 200 and not _has_content_condition(check)
-        return _judge_unfinished_chain(chain, response.status, is_availability_check)
+        return _judge_unfinished_chain(chain, is_availability_check)
 
     readings = _evaluate_conditions(response, check)
     # A home page leads to wherever visitors start. Any other URL must respond itself: a sign-in or maintenance page in
@@ -116,28 +124,20 @@ def _check_response(
     message = f"{chain.subject} {'; '.join(failures) or status_text} ({milliseconds} ms)."
     if len(chain.hops) > 1:
         readings.insert(0, ("done", f"redirected to {chain.format_url(chain.final.url)}"))
+    if chain.responder is Responder.CACHE and not result.is_counted:
+        # Visitors get this response too, and refusing it would fail every rollback of a site behind a CDN.
+        note = "The response came from a cache, so it may not be from this release."
+        message = f"{message} {note}"
+        readings.append(("unknown", note))
     return CheckResult(not failures, message, tuple(readings), response.status, milliseconds)
 
 
-def _judge_unfinished_chain(chain: RedirectChain, status: int, is_availability_check: bool) -> CheckResult:
-    """Judge a chain that ends at a redirect with this status, so that there is no page to test."""
-    ok = is_unknown = False
-    match chain.stop_reason:
-        case StopReason.OUT_OF_REACH:
-            # Failing would fail every rollback of an application with single sign-on.
-            ok = is_availability_check
-            detail = f"to {chain.format_url(chain.location)}, which checks do not follow. No page was checked"
-        case StopReason.NEEDS_COOKIE:
-            is_unknown = True
-            detail = "in a redirect loop. It may need a cookie, which a runner cannot send. Check another path"
-        case StopReason.LOOP:
-            detail = "in a chain of redirects that does not end"
-        case _:
-            detail = "without a location that visitors can open"
-    text = f"{chain.subject} returned {status} {detail}."
-    reading = ("unknown" if ok or is_unknown else "failed", text)
-    milliseconds = round(chain.seconds * 1000)
-    return CheckResult(ok, text, (reading,), status, milliseconds, unreadable=is_unknown, is_unknown=is_unknown)
+def _judge_unfinished_chain(chain: RedirectChain, is_availability_check: bool) -> CheckResult:
+    """Judge a chain that ends at a redirect, so that there is no page to test."""
+    is_out_of_reach = chain.stop_reason is StopReason.OUT_OF_REACH
+    ok = is_out_of_reach and is_availability_check  # otherwise every rollback behind single sign-on would fail
+    text = f"{chain.summary}. No page was checked." if is_out_of_reach else f"{chain.summary}."
+    return CheckResult(ok, text, (("unknown" if ok else "failed", text),), chain.status, round(chain.seconds * 1000))
 
 
 def _has_content_condition(check: Mapping[str, Any]) -> bool:
@@ -163,25 +163,37 @@ def _build_unreadable_result(result: ProbeResult) -> CheckResult:
     )
 
 
-def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
-    """Check the error rate with fresh requests, because stored probe results may predate the change being verified."""
-    chains = follow_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE), route)
-    for chain in chains:
-        if chain.final.is_unknown:  # the request was blocked or the runner failed, so the service was not measured
-            return _build_unreadable_result(chain.final)
-    if not any(chain.first.dns_resolved for chain in chains):  # no request was sent, so there is no rate to judge
-        return _build_unreadable_result(chains[0].first)
+def _build_unknown_result(message: str, status: int | None) -> CheckResult:
+    return CheckResult(False, message, (("unknown", message),), status, unreadable=True, is_unknown=True)
 
-    failures = [chain for chain in chains if chain.failed]
-    error_rate = 100.0 * len(failures) / len(chains)
-    text = f"{len(failures)} of {len(chains)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
-    if failures:
-        text += f" {failures[0].summary}."
-    if redirect_count := sum(chain.counted_result is None and not chain.failed for chain in chains):
-        text += f" For {redirect_count} of the requests, only a redirect was measured."
-    ok = error_rate <= threshold
-    reading = _build_reading(ok, pass_text=text, fail_text=text)
-    return CheckResult(ok, text, readings=(reading,), failing_percent=error_rate)
+
+def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
+    """Check each path's error rate with fresh requests, because stored results may predate the change."""
+    results = probe_paths(environment, route, list_round_paths(environment, MIN_SAMPLE_SIZE))
+    for result in results:
+        if result.chain.final.is_unknown:  # the request was blocked or the runner failed
+            return _build_unreadable_result(result.chain.final)
+    totals = total_by_path(results)
+    measured = [path for path in totals if path.requests]
+    unmeasured_notes = [path.detail for path in totals if not path.requests]
+    if not measured:
+        # As for a single response, a cache or another site does not fail a rollback.
+        if all(result.chain.responder in (Responder.CACHE, Responder.OTHER_SITE) for result in results):
+            text = f"The error rate was not measured. {unmeasured_notes[0]}"
+            return CheckResult(True, text, readings=(("unknown", text),))
+        return _build_unknown_result(unmeasured_notes[0], results[0].chain.status)
+
+    request_count = sum(path.requests for path in measured)
+    failure_count = sum(path.failures for path in measured)
+    error_rate = 100.0 * failure_count / request_count
+    text = f"{failure_count} of {request_count} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
+    worst = max(measured, key=lambda path: path.failures / path.requests)
+    if worst.failures:
+        share = f" ({worst.failures} of {worst.requests} on this path)" if len(measured) > 1 else ""
+        text += f" {worst.detail.rstrip('.')}{share}."
+    ok = 100.0 * worst.failures / worst.requests <= threshold
+    readings = (("done" if ok else "failed", text), *(("unknown", note) for note in unmeasured_notes))
+    return CheckResult(ok, text, readings, failing_percent=error_rate)
 
 
 def json_contains(actual: object, expected: object) -> bool:

@@ -311,6 +311,7 @@ def _backfill_probe_history(environment: Environment, outage: Outage, now: datet
                 organisation_id=environment.organisation_id,
                 environment=environment,
                 at=timestamp,
+                live_since=environment.live_since if timestamp >= (environment.live_since or timestamp) else None,
                 requests=REQUESTS_PER_ROUND,
                 failures=failure_count,
                 slowest_ms=verification.FAILING_LATENCY_MS if failure_count else verification.HEALTHY_LATENCY_MS,

@@ -21,7 +21,7 @@ from apps.detection.failed_verifications import filter_events, find_first_live_f
 from apps.detection.measurement import get_counted_reports
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState
-from apps.health.sampling import METRIC_ROLES
+from apps.health.metrics import METRIC_ROLES
 from apps.health.source_changes import match_connection_changes
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.models import Revision

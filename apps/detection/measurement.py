@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from math import ceil
 
-from django.db.models import Count, Q, QuerySet, Sum
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.deployments.models import Environment, EnvironmentConnection
@@ -20,13 +20,15 @@ from apps.detection.trigger_baseline import (
     find_verification_baseline,
     update_history,
 )
-from apps.health.models import ProbeRound
+from apps.health.definition import get_warm_up_end
+from apps.health.metrics import get_period_start, measure
+from apps.health.rounds import RoundTotals, get_current_totals
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import CHECK_BY_SIGNAL
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Provider
 
 MIN_WINDOW_MINUTES = 1.0
 DEFAULT_WINDOW_MINUTES = 5.0  # for triggers that specify no window
@@ -92,20 +94,31 @@ def _read_from_provider(
 
     minutes = _get_window_minutes(trigger, check.resolution_seconds / 60)
     window = timedelta(minutes=minutes)
-    # The check requires a threshold, but only its measured value is used.
-    parameters = {**trigger.parameters, "window_minutes": minutes, "above": 0}
-    result = provider.run_check(config, ActionCall(check_name, parameters))
+    result = measure(provider, config, ActionCall(check_name, trigger.parameters), minutes)
     if result.value is None:
         return MetricReading(result.message)
+    warm_up_end = get_warm_up_end(environment)
+    if warm_up_end and get_period_start(result, minutes, timezone.now()) < warm_up_end:
+        return MetricReading("The latest data includes the warm-up of the live release.")
     text = f"{check.title}: {result.value:.4g} {check.unit} over {minutes:g} min"
     if trigger.above is not None:
-        return MetricReading(f"{text} (threshold: {trigger.above:.4g}).", result.value, trigger.above, window)
+        reading = MetricReading(f"{text} (threshold: {trigger.above:.4g}).", result.value, trigger.above, window)
+        return _distrust_if_incomplete(reading, result)
 
     # The threshold is relative, so compare the value with a baseline from earlier readings.
     history = update_history(history, environment, f"{binding.connection_id}.{check_name}", result, window)
     history = _add_fallback_baseline(history, environment, trigger, role, check_name)
     reading = MetricReading(text, result.value, window=window, history=history)
-    return _add_relative_threshold(reading, environment, trigger, check.unit, result.samples)
+    reading = _add_relative_threshold(reading, environment, trigger, check.unit, result.samples)
+    return _distrust_if_incomplete(reading, result)
+
+
+def _distrust_if_incomplete(reading: MetricReading, result: CheckResult) -> MetricReading:
+    """Drop a value from incomplete data, unless it shows a breach regardless."""
+    is_breach = reading.value is not None and reading.threshold is not None and reading.value > reading.threshold
+    if is_breach or not result.incomplete_reason:
+        return reading
+    return MetricReading(result.incomplete_reason, history=reading.history)
 
 
 def _add_fallback_baseline(
@@ -176,27 +189,21 @@ def _find_binding(environment: Environment, role: str) -> EnvironmentConnection 
     return environment.connections.filter(role=role).select_related("connection").first()
 
 
-def _aggregate_probe_rounds(environment: Environment, minutes: float) -> dict[str, int]:
-    """Sum the recent synthetic check runs: requests, failed requests, runs, and runs with any failure."""
-    rounds = ProbeRound.objects.filter(environment=environment, at__gte=timezone.now() - timedelta(minutes=minutes))
-    latest_request_count = rounds.order_by("-at").values_list("requests", flat=True).first()
-    # If the latest run sent no requests, count nothing: earlier results would hide that the state is now unknown.
-    measured_rounds = rounds.filter(requests__gt=0) if latest_request_count else rounds.none()
-    return measured_rounds.aggregate(
-        request_count=Sum("requests"),
-        failure_count=Sum("failures"),
-        rounds=Count("pk"),
-        failed_rounds=Count("pk", filter=Q(failures__gt=0)),
-    )
+def _total_recent_rounds(environment: Environment, minutes: float) -> RoundTotals | None:
+    """Return the totals of the recent synthetic checks after any warm-up, or None if the state is now unknown."""
+    since = timezone.now() - timedelta(minutes=minutes)
+    if warm_up_end := get_warm_up_end(environment):
+        since = max(since, warm_up_end)
+    return get_current_totals(environment, since)
 
 
 def _read_health_check_failures(environment: Environment, trigger: Trigger) -> MetricReading:
     minutes = trigger.within_minutes or DEFAULT_WINDOW_MINUTES
-    totals = _aggregate_probe_rounds(environment, minutes)
-    if not totals["rounds"]:
+    totals = _total_recent_rounds(environment, minutes)
+    if totals is None:
         return MetricReading("No recent synthetic check results.")
-    text = f"{totals['failed_rounds']} of {totals['rounds']} synthetic checks failed in the last {minutes:g} min"
-    return _build_reading(trigger, totals["failed_rounds"], text, minutes)
+    text = f"{totals.failed_rounds} of {totals.rounds} synthetic checks failed in the last {minutes:g} min"
+    return _build_reading(trigger, totals.failed_rounds, text, minutes)
 
 
 def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReading:
@@ -204,12 +211,11 @@ def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReadin
     # With `for_minutes`, the breach must persist over successive readings, so each one covers only a short window.
     default_minutes = MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES
     minutes = trigger.within_minutes or default_minutes
-    totals = _aggregate_probe_rounds(environment, minutes)
-    if not totals["request_count"]:
+    totals = _total_recent_rounds(environment, minutes)
+    if totals is None:
         return MetricReading("No recent synthetic check results.")
-    percent = 100.0 * totals["failure_count"] / totals["request_count"]
-    text = f"{percent:.3g}% of synthetic check requests failed in the last {minutes:g} min"
-    return _build_reading(trigger, percent, text, minutes)
+    text = f"{totals.percent:.3g}% of synthetic check requests failed in the last {minutes:g} min"
+    return _build_reading(trigger, totals.percent, text, minutes)
 
 
 def get_counted_reports(environment: Environment, trigger: Trigger, counted_at: datetime) -> QuerySet[UserReport]:

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from apps.deployments.models import Environment
 from apps.detection.measurement import get_counted_reports
 from apps.detection.trigger import MAX_READING_GAP
-from apps.health.models import ProbeRound
+from apps.health.rounds import list_failure_times
 from apps.playbooks.definition.guidance import Trigger
 
 MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem
@@ -16,11 +16,7 @@ MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem
 
 def estimate_onset(environment: Environment, trigger: Trigger, since: datetime) -> datetime:
     """Estimate when a problem began, from probe failures and user reports. It breached its threshold at `since`."""
-    failed_rounds = ProbeRound.objects.filter(
-        environment=environment, failures__gt=0, at__gt=since - MAX_LOOKBACK, at__lte=since
-    )
-    failure_times = failed_rounds.order_by("-at").values_list("at", flat=True)
-    streak_start = find_streak_start(failure_times, since)
+    streak_start = find_streak_start(list_failure_times(environment, since - MAX_LOOKBACK, since), since)
 
     reports = get_counted_reports(environment, trigger, since)
     first_reported_at = reports.order_by("reported_at").values_list("reported_at", flat=True).first()

@@ -15,10 +15,12 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.verification import VerificationState
-from apps.health.models import ReleaseObservation, VerificationSample
+from apps.deployments.models import Environment
+from apps.health.baseline import is_faulty, is_known_good, load_live_baseline
+from apps.health.metrics import ERROR_RATE_CHECK, LATENCY_CHECK, get_period_start
+from apps.health.models import VerificationSample
 from apps.health.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES
+from apps.health.window import MINUTE
 from rollback_portal.sdk.contract import CheckResult
 
 MAX_READINGS = 120  # one hour of polls
@@ -67,7 +69,7 @@ def update_history(
         history = MetricHistory(source, live_id)
     elif history.deployment_id != live_id:
         history = MetricHistory(source, live_id, baseline=_compute_baseline(history, environment))
-    if result.value is None or not _covers_only_live_release(environment, result, window):
+    if result.value is None or result.incomplete_reason or not _covers_only_live_release(environment, result, window):
         return history
     values = (*history.values, result.value)
     return replace(history, values=values[-MAX_READINGS:])
@@ -78,19 +80,11 @@ def find_verification_baseline(environment: Environment, role: str, check_name: 
 
     `role` identifies the connection that measured it. Return None if there are too few error-free samples.
     """
-    # An observation is one attempt to verify a release. Use the first that started since the release went live.
-    observations = ReleaseObservation.objects.filter(
-        live_period__environment=environment, live_period__deployment=environment.live_id, live_period__ended_at=None
-    )
-    observation = observations.exclude(started_at=None).order_by("created_at").first()
-    if observation is None:
-        return None
-    samples = observation.samples.filter(is_baseline=True, source=role, problem="")
-    readings = [_get_sample_value(sample, check_name) for sample in samples]
-    values = [reading for reading in readings if reading is not None]
+    baseline = load_live_baseline(environment, role)
+    values = [value for sample in baseline.samples if (value := _get_sample_value(sample, check_name)) is not None]
     if len(values) < MIN_READINGS:
         return None
-    return Baseline(median(values), observation.baseline_version or "the previous release")
+    return Baseline(median(values), baseline.version or "the previous release")
 
 
 def find_established_baseline(history: MetricHistory, environment: Environment) -> Baseline | None:
@@ -103,7 +97,7 @@ def find_established_baseline(history: MetricHistory, environment: Environment) 
     if live is None or live_since is None or len(history.values) < MIN_READINGS:
         return None
     is_in_verification_window = timezone.now() - live_since < timedelta(minutes=environment.verification_minutes)
-    if is_in_verification_window or _was_failing(live):
+    if is_in_verification_window or is_faulty(live):
         return None
     return Baseline(median(history.values), live.version)
 
@@ -132,31 +126,27 @@ def compute_threshold(
 def _compute_baseline(history: MetricHistory, environment: Environment) -> Baseline | None:
     """Return the previous release's median as the new baseline.
 
-    If that release failed or has too few readings, the existing baseline is kept.
+    The existing baseline is kept if that release is faulty or has too few readings, or if only the existing one is from
+    a release that is known good.
     """
     if len(history.values) < MIN_READINGS:
         return history.baseline
     previous = environment.deployments.filter(pk=history.deployment_id).first()
-    if previous is None or _was_failing(previous):
+    if previous is None or is_faulty(previous):
         return history.baseline
+    if history.baseline and not is_known_good(previous):
+        earlier = environment.deployments.filter(version=history.baseline.version).order_by("-deployed_at").first()
+        if earlier and is_known_good(earlier):
+            return history.baseline
     return Baseline(median(history.values), previous.version)
 
 
 def _get_sample_value(sample: VerificationSample, check_name: str) -> float | None:
-    if check_name == "latency_p95":
+    if check_name == LATENCY_CHECK:
         return sample.latency_ms
-    if check_name == "error_rate" and sample.requests:
+    if check_name == ERROR_RATE_CHECK and sample.requests:
         return 100 * sample.failures / sample.requests
     return None
-
-
-def _was_failing(deployment: Deployment) -> bool:
-    """Return True if the deployment was rolled back, is known bad, or failed verification without a known-good mark."""
-    if deployment.rolled_back_by:
-        return True
-    if deployment.good is not None:
-        return not deployment.good
-    return deployment.verification_state == VerificationState.FAILED
 
 
 def _covers_only_live_release(environment: Environment, result: CheckResult, window: timedelta) -> bool:
@@ -165,7 +155,4 @@ def _covers_only_live_release(environment: Environment, result: CheckResult, win
         return False
     if environment.desired_id is not None:  # the next release is rolling out
         return False
-    if result.window_seconds:  # prefer the window that the provider actually used to the requested one
-        window = timedelta(seconds=result.window_seconds)
-    window_end = result.as_of or timezone.now()
-    return window_end - window >= environment.live_since
+    return get_period_start(result, window / MINUTE, timezone.now()) >= environment.live_since

@@ -32,8 +32,8 @@ from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
 from apps.health.baseline import began_during_outage, follows_failed_release
+from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE
-from apps.health.sampling import METRIC_ROLES
 from apps.health.source_changes import find_last_change
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.guidance import Trigger

@@ -1,4 +1,7 @@
-"""Selects the samples of an earlier release that a new one is compared with."""
+"""Selects the samples of an earlier release that a new one is compared with.
+
+Weak evidence never replaces strong evidence: a release that was never judged is a baseline only if no verified one is.
+"""
 
 from __future__ import annotations
 
@@ -10,24 +13,23 @@ from datetime import datetime, timedelta
 from django.db.models import QuerySet
 
 from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.targets.eligibility import get_eligibility
 from apps.deployments.verification import VerificationState
-from apps.detection.verification.assessment import count_errors
-from apps.health import statistics
-from apps.health.models import PUBLIC_URL_SOURCE, ProbeRound, ReleaseObservation, VerificationSample
+from apps.health import rounds, statistics
+from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.series import count_errors, group_by_series
 from apps.health.served_version import matches_deployment
 from apps.health.source_changes import find_last_change
 from apps.health.statistics import compute_known_median
 
 PROBE_HISTORY = timedelta(hours=1)
-MAX_ROLLOUT_DURATION = timedelta(minutes=10)  # a release built this recently may have served before it was seen live
 MAX_OBSERVATION_AGE = timedelta(days=30)
 MIN_PROBE_ROUNDS = 12  # with fewer, the earlier release's own observation is the better baseline
 RECENT_ROUNDS = 6
 MAX_DETECTION_DELAY = timedelta(minutes=5)  # errors this close to the go-live may be the new release's
 MAX_VERIFIED_CANDIDATES = 5
-MAX_SAMPLES_PER_SOURCE = 60
+MAX_SAMPLES_PER_SERIES = 60
 
 
 @dataclass(frozen=True)
@@ -47,60 +49,53 @@ def find_previous_period(period: LivePeriod) -> LivePeriod | None:
 
 
 def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
-    """Return the samples to compare a new release with.
+    """Return the samples to compare a new release with, from the first of these that has any.
 
-    They come from the previous release or, if that was faulty or has no samples, from the last verified release.
+    1. The previous release, if it is known good and was not failing when it was replaced.
+    2. The last verified release.
+    3. The previous release, if nothing is known against it.
     """
     previous = find_previous_period(period)
     if previous is None:
         return Baseline()
-    probe_samples = _drop_outdated(_load_probe_samples(previous, period), period, now)
-    was_failing = _was_failing(previous.deployment, probe_samples, period.environment.error_limit_percent)
+    changed_at = find_last_change(period.environment, [PUBLIC_URL_SOURCE], now)
+    loader = _SampleLoader(period.environment, changed_at, now)
+    final_samples = loader.load_rounds(previous, until=_get_replacement_start(period))
+    was_failing = _was_failing(previous.deployment, final_samples, period.environment.error_limit_percent)
+    is_usable = not was_failing and not is_faulty(previous.deployment)
+
+    last_verified = _find_last_verified(loader.observations, other_than=period.deployment)
+    candidates = [previous] if is_usable else []
+    if last_verified:
+        candidates.insert(1 if is_usable and is_known_good(previous.deployment) else 0, last_verified.live_period)
+    for candidate in candidates:
+        # Unless it has just been replaced in good health, a release's last rounds may show what ended it.
+        until = rounds.get_rollout_start(period.deployment, period.started_at)
+        round_samples = loader.load_rounds(candidate, until) if candidate == previous and is_usable else []
+        if samples := _prefer_rounds(loader.load_observed(candidate), round_samples):
+            return Baseline(_copy_as_baseline(samples), candidate.deployment.version, was_failing)
+    return Baseline(previous_was_failing=was_failing)
+
+
+def load_live_baseline(environment: Environment, role: str) -> Baseline:
+    """Return a connection's baseline for the live release, as the release's first observation stored it."""
     observations = ReleaseObservation.objects.filter(
-        live_period__environment=period.environment_id, started_at__gte=now - MAX_OBSERVATION_AGE
-    ).order_by("-started_at")
-
-    is_previous_healthy = not was_failing and not _is_known_faulty(previous.deployment)
-    if is_previous_healthy:
-        observed_samples = _load_observed_samples(observations.filter(live_period=previous).first(), period, now)
-        samples = _prefer_probe_samples(observed_samples, probe_samples)
-        if samples:
-            return Baseline(_copy_as_baseline(samples), previous.deployment.version, was_failing)
-
-    last_verified = _find_last_verified(observations, other_than=period.deployment)
-    if last_verified is None:
-        return Baseline(previous_was_failing=was_failing)
-    samples = _load_observed_samples(last_verified, period, now)
-    return Baseline(_copy_as_baseline(samples), last_verified.live_period.deployment.version, was_failing)
+        live_period__environment=environment, live_period__deployment=environment.live_id, live_period__ended_at=None
+    )
+    observation = observations.exclude(started_at=None).order_by("created_at").first()
+    if observation is None:
+        return Baseline()
+    return Baseline(list(observation.samples.filter(is_baseline=True, source=role)), observation.baseline_version)
 
 
-def _prefer_probe_samples(
-    observed_samples: list[VerificationSample], probe_samples: list[VerificationSample]
-) -> list[VerificationSample]:
-    """Combine the samples taken when a release was verified with the synthetic checks (probes) from its last hour.
-
-    Both measure the public URL. The probes are more recent, so they replace those samples unless they are too few.
-    """
-    other_samples = [sample for sample in observed_samples if sample.source != PUBLIC_URL_SOURCE]
-    url_sample_count = len(observed_samples) - len(other_samples)
-    has_enough_probes = len(probe_samples) >= MIN_PROBE_ROUNDS
-    has_as_many_probes = len(probe_samples) >= url_sample_count
-    if has_enough_probes or has_as_many_probes:
-        return probe_samples + other_samples
-    return observed_samples
+def is_known_good(deployment: Deployment) -> bool:
+    """Return True if the deployment is verified or marked as good, and nothing speaks against it."""
+    return get_eligibility(deployment).is_known_good and not deployment.rolled_back_by
 
 
-def _find_last_verified(
-    newest_first: QuerySet[ReleaseObservation], other_than: Deployment
-) -> ReleaseObservation | None:
-    """Return the latest observation of a release that passed verification and has not been found faulty since."""
-    # Exclude rolled-back and known-bad releases in SQL first. The full check below costs a query per candidate.
-    verified = newest_first.filter(state=VerificationState.VERIFIED, live_period__deployment__rolled_back_by="")
-    verified = verified.exclude(live_period__deployment__good=False).exclude(live_period__deployment=other_than)
-    for observation in verified.select_related("live_period__deployment")[:MAX_VERIFIED_CANDIDATES]:
-        if not _is_known_faulty(observation.live_period.deployment):
-            return observation
-    return None
+def is_faulty(deployment: Deployment) -> bool:
+    """Return True if the deployment was rolled back, or other evidence excludes it as a rollback target."""
+    return bool(deployment.rolled_back_by) or get_eligibility(deployment).is_excluded
 
 
 def follows_failed_release(period: LivePeriod) -> bool:
@@ -116,115 +111,138 @@ def began_during_outage(period: LivePeriod) -> bool:
     previous = find_previous_period(period)
     if previous is None:
         return False
-    samples = _load_probe_samples(previous, period)
-    # A release is detected as live with a delay, so the errors just before that may be its own.
-    earliest_go_live = period.started_at - MAX_DETECTION_DELAY
-    earlier_samples = [sample for sample in samples if sample.measured_at < earliest_go_live]
-    if not earlier_samples:
-        return False
     threshold = period.environment.error_limit_percent
-    was_failing_earlier = _exceeds_threshold(earlier_samples[-RECENT_ROUNDS:], threshold)
-    samples_just_before_release = samples[-RECENT_ROUNDS:]
-    return was_failing_earlier and _exceeds_threshold(samples_just_before_release, threshold)
+    samples = _load_round_samples(previous, until=_get_replacement_start(period))
+    for series in group_by_series(samples).values():
+        earlier = [sample for sample in series if sample.measured_at < period.started_at - MAX_DETECTION_DELAY]
+        if all(_exceeds_threshold(part[-RECENT_ROUNDS:], threshold) for part in (earlier, series)):
+            return True
+    return False
 
 
-def _was_failing(deployment: Deployment, probe_samples: list[VerificationSample], threshold: float) -> bool | None:
+@dataclass(frozen=True)
+class _SampleLoader:
+    """Loads an environment's earlier samples, except those from before its public URL or version endpoint changed."""
+
+    environment: Environment
+    url_changed_at: datetime | None
+    now: datetime
+
+    @property
+    def observations(self) -> QuerySet[ReleaseObservation]:
+        recent = ReleaseObservation.objects.filter(started_at__gte=self.now - MAX_OBSERVATION_AGE)
+        return recent.filter(live_period__environment=self.environment).order_by("-started_at")
+
+    def load_rounds(self, period: LivePeriod, until: datetime) -> list[VerificationSample]:
+        return self._drop_outdated(_load_round_samples(period, until))
+
+    def load_observed(self, period: LivePeriod) -> list[VerificationSample]:
+        """Return the healthy series of the period's last verified observation, or else of its last attempt."""
+        attempts = self.observations.filter(live_period=period)
+        observation = attempts.filter(state=VerificationState.VERIFIED).first() or attempts.first()
+        if observation is None:
+            return []
+        samples = observation.samples.filter(is_baseline=False, problem="").exclude(source=HOST_SOURCE)
+        if observation.public_url != self.environment.public_url:
+            samples = samples.exclude(source=PUBLIC_URL_SOURCE)
+        return [
+            sample
+            for series in group_by_series(self._drop_outdated(list(samples.order_by("measured_at")))).values()
+            if not _exceeds_threshold(series, self.environment.error_limit_percent)
+            for sample in series
+        ]
+
+    def _drop_outdated(self, samples: list[VerificationSample]) -> list[VerificationSample]:
+        if (changed_at := self.url_changed_at) is None:
+            return samples
+        return [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE or sample.measured_at > changed_at]
+
+
+def _load_round_samples(period: LivePeriod, until: datetime) -> list[VerificationSample]:
+    """Return the period's last synthetic checks before `until`, except those that another version answered."""
+    measured = rounds.filter_measured(max(period.started_at, until - PROBE_HISTORY), until)
+    return rounds.to_samples(
+        probe_round
+        for probe_round in measured.filter(environment=period.environment_id).order_by("at")
+        if not probe_round.version or matches_deployment(probe_round.version, period.deployment)
+    )
+
+
+def _get_replacement_start(period: LivePeriod) -> datetime:
+    """Return until when the synthetic checks show the state that the period's release inherited."""
+    rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
+    return max(rollout_start, period.started_at - MAX_DETECTION_DELAY)
+
+
+def _find_last_verified(
+    newest_first: QuerySet[ReleaseObservation], other_than: Deployment
+) -> ReleaseObservation | None:
+    """Return the latest observation of a release that passed verification and has not been found faulty since."""
+    # Exclude rolled-back and known-bad releases in SQL first. The full check below costs a query per candidate.
+    verified = newest_first.filter(state=VerificationState.VERIFIED, live_period__deployment__rolled_back_by="")
+    verified = verified.exclude(live_period__deployment__good=False).exclude(live_period__deployment=other_than)
+    for observation in verified.select_related("live_period__deployment")[:MAX_VERIFIED_CANDIDATES]:
+        if not is_faulty(observation.live_period.deployment):
+            return observation
+    return None
+
+
+def _prefer_rounds(
+    observed_samples: list[VerificationSample], round_samples: list[VerificationSample]
+) -> list[VerificationSample]:
+    """Combine a release's observation with its last synthetic checks. For each path, enough of those replace it."""
+    samples_by_series = group_by_series(observed_samples)
+    for key, series in group_by_series(round_samples).items():
+        if len(series) >= min(MIN_PROBE_ROUNDS, len(samples_by_series.get(key, ()))):
+            samples_by_series[key] = series
+    return [sample for series in samples_by_series.values() for sample in series]
+
+
+def _was_failing(deployment: Deployment, round_samples: list[VerificationSample], threshold: float) -> bool | None:
     """Return whether the release failed verification or exceeded the error threshold, or None if that is unknown."""
     has_failed_verification = deployment.verification_state == VerificationState.FAILED
-    if has_failed_verification and _is_known_faulty(deployment):  # the failure has not been overruled since
+    if has_failed_verification and is_faulty(deployment):  # the failure has not been overruled since
         return True
-    if not probe_samples:
+    if not round_samples:
         return None
-    recent_samples = probe_samples[-RECENT_ROUNDS:]  # the overall error rate could hide a recent outage
-    return _exceeds_threshold(probe_samples, threshold) or _exceeds_threshold(recent_samples, threshold)
+    return any(
+        _exceeds_threshold(part, threshold)
+        for series in group_by_series(round_samples).values()
+        for part in (series, series[-RECENT_ROUNDS:])  # the overall error rate could hide a recent outage
+    )
 
 
-def _exceeds_threshold(samples: Sequence[VerificationSample], threshold: float) -> bool:
+def _exceeds_threshold(series: Sequence[VerificationSample], threshold: float) -> bool:
     """Return True if the error rate is significantly above `threshold`, which is a percentage."""
-    errors = count_errors(samples)
+    errors = count_errors(series)
     comparison = statistics.compare_errors(errors, baseline=None, threshold_percent=threshold)
     # With few samples, even a total outage is not statistically significant, so also accept a majority of failures.
-    most_requests_failed = errors.percent > 50 and errors.percent > threshold
-    return comparison.exceeds_threshold or most_requests_failed
-
-
-def _is_known_faulty(deployment: Deployment) -> bool:
-    """Return True if the deployment was rolled back, or other evidence excludes it as a rollback target."""
-    return bool(deployment.rolled_back_by) or get_eligibility(deployment).is_excluded
-
-
-def _drop_outdated(samples: list[VerificationSample], period: LivePeriod, now: datetime) -> list[VerificationSample]:
-    """Drop the samples of a former public URL or version endpoint."""
-    changed_at = find_last_change(period.environment, [PUBLIC_URL_SOURCE], now)
-    if changed_at is None:
-        return samples
-    return [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE or sample.measured_at > changed_at]
-
-
-def _load_probe_samples(previous: LivePeriod, period: LivePeriod) -> list[VerificationSample]:
-    """Return the last synthetic check results of the `previous` release, before the one in `period` replaced it."""
-    deployed_at = period.deployment.deployed_at
-    detected_live_at = period.started_at
-    # The new release may have answered checks between its deployment and its detection, so leave those out.
-    was_just_deployed = detected_live_at - MAX_ROLLOUT_DURATION < deployed_at < detected_live_at
-    until = deployed_at if was_just_deployed else detected_live_at
-    since = max(previous.started_at, until - PROBE_HISTORY)
-    rounds = ProbeRound.objects.filter(environment=period.environment_id, at__gte=since, at__lt=until, requests__gt=0)
-    return [
-        VerificationSample(
-            measured_at=probe_round.at,
-            requests=probe_round.requests,
-            failures=probe_round.failures,
-            latency_ms=probe_round.slowest_ms,
-        )
-        for probe_round in rounds.order_by("at")
-        if not probe_round.version or matches_deployment(probe_round.version, previous.deployment)
-    ]
-
-
-def _load_observed_samples(
-    observation: ReleaseObservation | None, period: LivePeriod, now: datetime
-) -> list[VerificationSample]:
-    """Return the observation's samples that can serve as a baseline.
-
-    This omits the samples of a former public URL, and of any source whose error rate exceeded the threshold.
-    """
-    if observation is None:
-        return []
-    measurements = observation.samples.filter(is_baseline=False, problem="").order_by("measured_at")
-    if observation.public_url != period.environment.public_url:
-        measurements = measurements.exclude(source=PUBLIC_URL_SOURCE)
-    current_samples = _drop_outdated(list(measurements), period, now)
-    healthy_samples = []
-    for source_samples in _group_by_source(current_samples):
-        if not _exceeds_threshold(source_samples, period.environment.error_limit_percent):
-            healthy_samples.extend(source_samples)
-    return healthy_samples
-
-
-def _group_by_source(samples: Sequence[VerificationSample]) -> list[list[VerificationSample]]:
-    sources = sorted({sample.source for sample in samples})
-    return [[sample for sample in samples if sample.source == source] for source in sources]
+    return comparison.exceeds_threshold or errors.percent > max(50, threshold)
 
 
 def _copy_as_baseline(samples: Sequence[VerificationSample]) -> list[VerificationSample]:
-    """Copy the samples, merging neighbours so that each source has at most MAX_SAMPLES_PER_SOURCE."""
+    """Copy the samples, merging neighbours so that each series has at most MAX_SAMPLES_PER_SERIES."""
     copies = []
-    for source_samples in _group_by_source(samples):
-        group_size = math.ceil(len(source_samples) / MAX_SAMPLES_PER_SOURCE)
-        for start in range(0, len(source_samples), group_size):
-            copies.append(_merge(source_samples[start : start + group_size]))
+    for series in group_by_series(samples).values():
+        group_size = math.ceil(len(series) / MAX_SAMPLES_PER_SERIES)
+        copies += [_merge(series[start : start + group_size]) for start in range(0, len(series), group_size)]
     return copies
 
 
 def _merge(samples: Sequence[VerificationSample]) -> VerificationSample:
+    last = samples[-1]
+    errors = count_errors(samples)
     return VerificationSample(
-        source=samples[-1].source,
+        source=last.source,
+        path=last.path,
+        page=last.page,
         is_baseline=True,
-        measured_at=samples[-1].measured_at,
-        span_seconds=sum(sample.span_seconds for sample in samples),
-        requests=sum(sample.requests for sample in samples),
-        failures=sum(sample.failures for sample in samples),
-        latency_ms=compute_known_median([sample.latency_ms for sample in samples]),
-        error_events_per_minute=compute_known_median([sample.error_events_per_minute for sample in samples]),
+        measured_at=last.measured_at,
+        span_seconds=round((last.measured_at - samples[0].started_at).total_seconds()) if last.span_seconds else 0,
+        requests=errors.requests,
+        failures=errors.failures,
+        requests_per_minute=compute_known_median(sample.requests_per_minute for sample in samples),
+        probes_per_minute=compute_known_median(sample.probes_per_minute for sample in samples) or 0,
+        latency_ms=compute_known_median(sample.latency_ms for sample in samples),
+        error_events_per_minute=compute_known_median(sample.error_events_per_minute for sample in samples),
     )

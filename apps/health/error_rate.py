@@ -14,11 +14,15 @@ MAX_ROUNDS_PER_WINDOW = 30  # MIN_WINDOW at the shortest probe interval, or MIN_
 
 
 class ErrorSample(NamedTuple):
-    """Request and failure counts. `measured_at` is the time of the latest round, and `span` reaches to the earliest."""
+    """Request and failure counts. `measured_at` is the time of the latest round, and `span` reaches to the earliest.
+
+    `live_since` identifies the release that was live.
+    """
 
     request_count: int
     failure_count: int
     measured_at: datetime
+    live_since: datetime | None = None
     span: timedelta = timedelta(0)
 
     @property
@@ -34,10 +38,10 @@ class ErrorSample(NamedTuple):
         return f"{self.failure_count} of {self.request_count} {noun} in {minutes} min"
 
 
-def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
+def sum_window(rounds: Iterable[ErrorSample]) -> ErrorSample | None:
     """Total the requests and failures of the latest probe rounds, or return None if the last round sent no requests.
 
-    `rounds` is newest first. The window never mixes two releases: `live_since` is when the current one went live.
+    `rounds` is newest first. The window never mixes two releases.
     """
     samples = iter(rounds)
     latest = next(samples, None)
@@ -52,10 +56,9 @@ def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> Er
         age = window_end - sample.measured_at
         has_enough_requests = request_count >= MIN_SAMPLE_SIZE
         max_age = MIN_WINDOW if has_enough_requests else MAX_WINDOW
-        is_from_earlier_release = live_since is not None and sample.measured_at < live_since <= window_end
-        if age >= max_age or is_from_earlier_release:
+        if age >= max_age or sample.live_since != latest.live_since:
             break
         request_count += sample.request_count
         failure_count += sample.failure_count
         window_length = age
-    return ErrorSample(request_count, failure_count, window_end, window_length)
+    return ErrorSample(request_count, failure_count, window_end, latest.live_since, window_length)

@@ -7,14 +7,12 @@ private URL; see `ProbeRoute`.
 
 from __future__ import annotations
 
-import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import repeat
-from urllib.parse import urljoin, urlsplit
+from urllib.parse import urlsplit
 
-from apps.deployments.models import Environment
 from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute
 from rollback_portal.runner.probes import METHODS as RUNNER_METHODS
 from rollback_portal.runner.probes import ProbeOutcome
@@ -25,7 +23,6 @@ from rollback_portal.sdk.outcomes import sanitise_text
 TIMEOUT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 64 * 1024
 MAX_CONCURRENT_REQUESTS = 64  # across all environments
-MAX_REQUESTS_PER_ROUND = 30
 REQUEST_LIMITS = http_client.Limits(TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncate=True, public_ports=PUBLIC_PORTS)
 
 
@@ -58,36 +55,6 @@ class ProbeResult:
         url_without_scheme = self.url.split("://", 1)[-1]
         _host, _, path = url_without_scheme.partition("/")
         return f"/{path} returned {self.response.status}"
-
-
-def build_url(environment: Environment, check: Mapping[str, object]) -> str:
-    """Return the check's absolute URL, or an empty string if the environment has no public URL."""
-    if url := str(check.get("url") or ""):
-        return url
-    if not environment.public_url:
-        return ""
-    base_url = environment.public_url.rstrip("/") + "/"
-    path = str(check.get("path") or "/")
-    return urljoin(base_url, path.lstrip("/"))  # relative, to keep any path of the base URL
-
-
-def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
-    """Return the URLs for one round of probing, repeated as configured or as needed to reach `min_count`."""
-    probe_config = environment.probe or {}
-    configured_paths = probe_config.get("paths")
-    paths = []
-    if isinstance(configured_paths, list):
-        paths = [path for path in configured_paths if isinstance(path, str)]
-    if not paths:
-        version_endpoint = environment.serving or {}
-        paths = [str(version_endpoint.get("path") or "/")]
-
-    repeat_count = probe_config.get("times")
-    if not isinstance(repeat_count, int) or repeat_count < 1:
-        repeat_count = 1
-    min_repeat_count = math.ceil(min_count / len(paths))
-    repeated_paths = paths * max(repeat_count, min_repeat_count)
-    return [build_url(environment, {"path": path}) for path in repeated_paths[:MAX_REQUESTS_PER_ROUND]]
 
 
 def probe_urls(

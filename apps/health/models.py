@@ -75,7 +75,6 @@ class ReleaseObservation(OrganisationRow):
 
     `started_at` and `ends_at` are the window; they are null while the observation waits for it to start.
     `next_check_at` and `next_metrics_at` are due times, which a worker claims by moving them to its lease expiry.
-    `prior_traffic` has a `PriorTraffic` for each connection role, once that has been read.
     """
 
     live_period = TenantForeignKey("deployments.LivePeriod", related_name="observations", on_delete=models.CASCADE)
@@ -90,7 +89,6 @@ class ReleaseObservation(OrganisationRow):
     public_url = models.URLField(max_length=500, blank=True)  # when the window started
     baseline_version = models.CharField(max_length=100, blank=True)  # the release that the baseline samples are from
     previous_was_failing = models.BooleanField(null=True)  # null: nothing is known about the previous release
-    prior_traffic = models.JSONField(default=dict, db_default=EMPTY_OBJECT)
     next_check_at = models.DateTimeField(null=True)
     next_metrics_at = models.DateTimeField(null=True)
 
@@ -121,8 +119,10 @@ class SampleProblem(models.TextChoices):
     NO_DATA = "no_data"
     SOURCE_ERROR = "source_error"  # the portal could not ask, or the provider returned an error
     OTHER_VERSION = "other_version"
+    CACHED = "cached"
     INCOMPLETE = "incomplete"  # the source lost data, so its figures can fail a release but not pass it
     TOO_EARLY = "too_early"  # the reading includes time before the window, or its warm-up
+    PRIOR = "prior"  # the traffic before the window, read on purpose
 
 
 class VerificationSample(OrganisationRow):
@@ -134,7 +134,7 @@ class VerificationSample(OrganisationRow):
       time of the whole chain. Earlier versions stored no path, and did not time redirects.
     - A connection's sample covers the `span_seconds` before `measured_at`, and can overlap the previous one. `requests`
       are those that the source observed, `requests_per_minute` is its estimate of all, and `latency_ms` is the p95.
-    - The host's sample has `processes`, by name, and any fault in `detail`.
+    - The host's sample has `processes`, by name.
     """
 
     observation = TenantForeignKey(ReleaseObservation, related_name="samples", on_delete=models.CASCADE)
@@ -150,6 +150,7 @@ class VerificationSample(OrganisationRow):
     client_errors = models.PositiveIntegerField(default=0)  # the failures with a 4xx status
     unavailable = models.PositiveIntegerField(default=0, db_default=0)  # those with no response, or 502 to 504
     requests_per_minute = models.FloatField(null=True)
+    probes_per_minute = models.FloatField(default=0, db_default=0)  # what the portal itself sent in that period
     latency_ms = models.FloatField(null=True)
     error_events_per_minute = models.FloatField(null=True)
     processes = models.JSONField(default=dict, db_default=EMPTY_OBJECT)  # of `StoredProcess`
@@ -167,3 +168,7 @@ class VerificationSample(OrganisationRow):
     def started_at(self) -> datetime:
         """The start of the time that the sample covers."""
         return self.measured_at - timedelta(seconds=self.span_seconds)
+
+    @property
+    def was_redirected(self) -> bool:
+        return self.page not in ("", self.path)

@@ -3,41 +3,27 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection
-from django.db.models import Count, OuterRef, Q, Subquery, Sum
+from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import DEFAULT_INTERVAL_SECONDS
 from apps.health.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
 from apps.health.models import ProbeRound
-from apps.health.status import ERROR_RATE, Measurement, format_percent
+from apps.health.rounds import get_totals_before
 
 MAX_CHART_POINTS = 240
 SPARKLINE_SPAN = timedelta(minutes=30)
-DEFAULT_PROBE_INTERVAL = timedelta(seconds=10)
-LATEST_ROUND_WINDOW = timedelta(seconds=9)  # covers only the latest round
 MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
-BASELINE_WINDOW = timedelta(hours=1)  # the period before the release went live
 MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
-MAX_PROBE_INTERVAL_SECONDS = 3600
-
-# Selects the latest maximum latency, then the median error rate and median latency of the baseline period.
-CHART_METRICS_SQL = """
-SELECT max(slowest_ms) FILTER (WHERE at > %(recent)s),
-       percentile_cont(0.5) WITHIN GROUP (ORDER BY 100.0 * failures / nullif(requests, 0))
-         FILTER (WHERE at < %(baseline_end)s),
-       percentile_cont(0.5) WITHIN GROUP (ORDER BY slowest_ms) FILTER (WHERE at < %(baseline_end)s)
-  FROM checks_proberound WHERE environment_id = %(environment)s
-   AND (at > %(recent)s OR (at >= %(baseline_start)s AND at < %(baseline_end)s))
-"""
 
 Point = tuple[datetime, float | None]
 
@@ -64,7 +50,7 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
     not drawn across them.
     """
     until = until or timezone.now()
-    bucket_seconds = max(DEFAULT_PROBE_INTERVAL.total_seconds(), (until - since).total_seconds() / MAX_CHART_POINTS)
+    bucket_seconds = max(DEFAULT_INTERVAL_SECONDS, (until - since).total_seconds() / MAX_CHART_POINTS)
     buckets = _load_buckets(environment, since, until, bucket_seconds)  # newest first
 
     windows = []
@@ -72,7 +58,7 @@ def get_error_rate_series(environment: Environment, since: datetime, until: date
         if bucket.measured_at < since:  # older buckets are loaded only to fill the earliest windows
             break
         this_and_older_buckets = buckets[index:]
-        if window := sum_window(this_and_older_buckets, environment.live_since):
+        if window := sum_window(this_and_older_buckets):
             windows.append(window)
     windows.reverse()
 
@@ -85,7 +71,7 @@ def _load_buckets(
 ) -> list[ErrorSample]:
     """Sum the probe requests and failures per time bucket, newest first.
 
-    The bucket in which the current release went live is split in two, so that it does not mix releases.
+    A bucket in which a release went live is split, so that it does not mix releases.
     """
     parameters: dict[str, UUID | datetime | float] = {
         "environment": environment.pk,
@@ -93,13 +79,12 @@ def _load_buckets(
         "since": since,
         "until": until,
         "bucket_seconds": bucket_seconds,
-        "released_at": environment.live_since or since,
     }
     with connection.cursor() as cursor:
         cursor.execute(
-            """SELECT sum(requests), sum(failures), max(at) FROM checks_proberound
+            """SELECT sum(requests), sum(failures), max(at), live_since FROM checks_proberound
                WHERE environment_id = %(environment)s AND at >= %(earliest)s AND at <= %(until)s AND requests > 0
-               GROUP BY date_bin(make_interval(secs => %(bucket_seconds)s), at, %(since)s), at >= %(released_at)s
+               GROUP BY date_bin(make_interval(secs => %(bucket_seconds)s), at, %(since)s), live_since
                ORDER BY max(at) DESC""",
             parameters,
         )
@@ -122,66 +107,31 @@ def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list
     return {pk: list(_iter_points(samples, max_gap)) for pk, samples in samples_by_environment.items()}
 
 
-class RecentErrors(NamedTuple):
-    """An environment's error rate over several probe rounds, and how many of those rounds had a failure."""
-
-    percent: float
-    failed_rounds: int
-
-
-def get_error_rates_since(environment_ids: Iterable[UUID], since: datetime) -> dict[UUID, RecentErrors]:
-    """Return each environment's errors since `since`. Environments without requests are omitted."""
-    rounds = ProbeRound.objects.filter(environment__in=list(environment_ids), at__gte=since).values("environment")
-    totals = rounds.annotate(
-        failed=Sum("failures"), total=Sum("requests"), failed_rounds=Count("pk", filter=Q(failures__gt=0))
-    ).order_by()
-    return {
-        row["environment"]: RecentErrors(100.0 * row["failed"] / row["total"], row["failed_rounds"])
-        for row in totals
-        if row["total"]
-    }
-
-
-def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
-    """Yield each environment's current error rate together with its threshold. One query."""
+def get_current_errors(environments: Collection[Environment]) -> dict[UUID, ErrorSample]:
+    """Return the latest rolling window of each environment whose last round measured something. One query."""
     samples_by_environment = _load_latest_samples(environments)
-    for environment in environments:
-        sample = sum_window(samples_by_environment[environment.pk], environment.live_since)
-        if sample is None:
-            continue
-        threshold = environment.error_limit_percent
-        text = f"{format_percent(sample.percent)} error rate ({sample.description}, threshold {threshold:g}%)"
-        position = "above" if sample.percent > threshold else "within"
-        summary = f"The error rate is {position} the threshold"
-        is_stale = _is_stale(environment, sample.measured_at, now)
-        measurement = Measurement(sample.percent, threshold, text, sample.measured_at, is_stale, ERROR_RATE, summary)
-        yield environment.pk, measurement
+    return {pk: window for pk, samples in samples_by_environment.items() if (window := sum_window(samples))}
 
 
 def _load_latest_samples(environments: Collection[Environment]) -> defaultdict[UUID, list[ErrorSample]]:
     """Map each environment's ID to its latest probe rounds, newest first."""
     with connection.cursor() as cursor:
         cursor.execute(
-            """SELECT e.id, r.at, r.requests, r.failures FROM deployments_environment e CROSS JOIN LATERAL
-                 (SELECT at, requests, failures FROM checks_proberound
+            """SELECT e.id, r.* FROM deployments_environment e CROSS JOIN LATERAL
+                 (SELECT requests, failures, at, live_since FROM checks_proberound
                   WHERE environment_id = e.id ORDER BY at DESC LIMIT %s) r
                WHERE e.id = ANY(%s) ORDER BY r.at DESC""",
             [MAX_ROUNDS_PER_WINDOW, [environment.pk for environment in environments]],
         )
         samples_by_environment = defaultdict(list)
-        for pk, measured_at, request_count, failure_count in cursor.fetchall():
-            samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
+        for pk, *values in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(*values))
     return samples_by_environment
 
 
-def _is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
+def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
     """Return whether a measurement is several probe intervals old, or is dated in the future because of clock skew."""
-    probe_config = environment.probe or {}
-    configured_seconds = probe_config.get("every_seconds")
-    max_age = STALE_AFTER
-    if isinstance(configured_seconds, int | float):
-        interval_seconds = min(configured_seconds, MAX_PROBE_INTERVAL_SECONDS)
-        max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * interval_seconds))
+    max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * environment.monitoring.interval_seconds))
     if now - measured_at > max_age:
         return True
 
@@ -191,41 +141,28 @@ def _is_stale(environment: Environment, measured_at: datetime, now: datetime) ->
 
 
 def get_readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:
-    """Return the current error rate and latency, and their medians over an earlier baseline period. Two queries.
+    """Return the current error rate and latency and, with `before`, those of the period before that time.
 
-    The baseline ends at `before`, such as when a suspect release went live, or else just before the latest probe.
+    One query for each.
     """
-    now = now or timezone.now()
-    rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
+    rounds = list(
+        ProbeRound.objects.filter(environment=environment).defer("paths").order_by("-at")[:MAX_ROUNDS_PER_WINDOW]
+    )
     if not rounds:
         return Readings(stale=True)
     latest_round = rounds[0]
-    samples = [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds]
-    current_window = sum_window(samples, environment.live_since)
-
-    just_before_latest_round = latest_round.at - LATEST_ROUND_WINDOW
-    baseline_end = before or just_before_latest_round
-    with connection.cursor() as cursor:
-        cursor.execute(
-            CHART_METRICS_SQL,
-            {
-                "environment": environment.pk,
-                "recent": just_before_latest_round,  # the current latency is the maximum since then
-                "baseline_start": baseline_end - BASELINE_WINDOW,
-                "baseline_end": baseline_end,
-            },
-        )
-        max_latency, baseline_error_rate, baseline_latency = cursor.fetchone()
+    current = sum_window(ErrorSample(row.requests, row.failures, row.at, row.live_since) for row in rounds)
+    baseline = get_totals_before(environment, before) if before else None
     return Readings(
-        error_percent=current_window.percent if current_window else None,
-        baseline_error_percent=baseline_error_rate,
-        max_latency_ms=max_latency,
-        baseline_max_latency_ms=None if baseline_latency is None else round(baseline_latency),
+        error_percent=current.percent if current else None,
+        baseline_error_percent=baseline.percent if baseline else None,
+        max_latency_ms=latest_round.slowest_ms,
+        baseline_max_latency_ms=baseline.median_latency_ms if baseline else None,
         version=latest_round.version,
         at=latest_round.at,
-        stale=_is_stale(environment, latest_round.at, now),
+        stale=is_stale(environment, latest_round.at, now or timezone.now()),
         detail=latest_round.detail,
-        sample_description=current_window.description if current_window else "",
+        sample_description=current.description if current else "",
     )
 
 

@@ -11,10 +11,12 @@ import string
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from functools import cached_property
 from http import HTTPStatus
 from urllib.parse import quote, urldefrag, urljoin, urlsplit
 
 from apps.health import http
+from apps.health.responses import SIGN_IN_PROXY_PATHS, Responder, classify
 from apps.providers.runners.probe_route import ProbeRoute, is_loopback
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import sanitise_text
@@ -34,6 +36,14 @@ class StopReason(Enum):
     NEEDS_COOKIE = auto()  # a loop that a cookie might have ended
     LOOP = auto()
     INVALID_LOCATION = auto()
+
+
+STOP_DESCRIPTIONS = {
+    StopReason.OUT_OF_REACH: "to {location}, which checks do not follow",
+    StopReason.NEEDS_COOKIE: "in a redirect loop that may need a cookie, which a runner cannot send",
+    StopReason.LOOP: "in a chain of redirects that does not end",
+    StopReason.INVALID_LOCATION: "without a location that visitors can open",
+}
 
 
 @dataclass
@@ -58,23 +68,29 @@ class RedirectChain:
         return sum(hop.response.seconds for hop in self.hops if hop.response)
 
     @property
-    def counted_result(self) -> http.ProbeResult | None:
-        """The result that counts towards an error rate, or None if the chain says nothing about the release.
+    def status(self) -> int | None:
+        return self.final.response.status if self.final.response else None
 
-        A redirect does not count, because a proxy can send it without reaching the release. Nor does a 4xx after a
-        redirect: a working sign-in page may return 401 or limit the request rate.
-        """
-        response = self.final.response
-        if response is None:
-            return self.final if self.final.is_measured else None
-        is_conclusive = response.ok or response.status >= HTTPStatus.INTERNAL_SERVER_ERROR
-        is_first_failure = len(self.hops) == 1 and self.first.failed
-        return self.final if is_conclusive or is_first_failure else None
+    @cached_property
+    def responder(self) -> Responder | None:
+        """Who produced the final response, or None if there was none. Read it only once the chain has ended."""
+        if self.final.response is None:
+            return None
+        if self.stop_reason is StopReason.OUT_OF_REACH:
+            return Responder.OTHER_SITE
+        responder = classify(self.final.response)
+        if responder in (Responder.APPLICATION, Responder.CACHE) and self._ends_at_sign_in():
+            return Responder.SIGN_IN
+        return responder
 
-    @property
-    def failed(self) -> bool:
-        """Whether the chain counts as an error. If it reaches no conclusive page, the first response decides."""
-        return (self.counted_result or self.first).failed
+    def _ends_at_sign_in(self) -> bool:
+        if self.stop_reason is StopReason.NEEDS_COOKIE:
+            return True
+        if len(self.hops) == 1:
+            return False
+        if self.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):  # as a working sign-in page may return
+            return True
+        return not self.final.failed and urlsplit(self.final.url).path.startswith(SIGN_IN_PROXY_PATHS)
 
     @property
     def subject(self) -> str:
@@ -85,6 +101,9 @@ class RedirectChain:
     @property
     def summary(self) -> str:
         """A short description, such as "/ redirected to /login, which returned 500"."""
+        if self.stop_reason:
+            ending = STOP_DESCRIPTIONS[self.stop_reason].format(location=self.format_url(self.location))
+            return f"{self.subject} returned {self.status} {ending}"
         if len(self.hops) == 1:
             return self.first.summary
         if self.final.response is None:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.versions import is_same_version
-from apps.health import http
+from apps.health.definition import build_url, get_version_path
+from apps.health.probing import PathResult
 from apps.health.redirects import RedirectChain, follow_url
 from rollback_portal.sdk.http_client import Response
 
@@ -42,7 +43,7 @@ def fetch_version(environment: Environment) -> VersionReading:
     `environment.serving` gives the URL `path` and the response `header` or `json` path that contains the version.
     """
     endpoint = environment.serving or {}
-    url = http.build_url(environment, endpoint)
+    url = build_url(environment, endpoint)
     has_version_source = endpoint.get("header") or endpoint.get("json")
     if not url or not has_version_source:
         return VersionReading(None, f"No version endpoint is configured for {environment}.")
@@ -55,6 +56,13 @@ def find_version(chain: RedirectChain, endpoint: Mapping[str, object]) -> Versio
         parse_version(hop.response, endpoint) if hop.response else VersionReading(None, hop.error) for hop in chain.hops
     ]
     return next((reading for reading in readings if reading.version), readings[-1])
+
+
+def find_version_among(results: Iterable[PathResult], environment: Environment) -> str:
+    """Return the version in the result for the version endpoint, or "" if there is none."""
+    path = get_version_path(environment)
+    chain = next((result.chain for result in results if path and result.path == path), None)
+    return (find_version(chain, environment.serving).version or "") if chain else ""
 
 
 def parse_version(response: Response, endpoint: Mapping[str, object]) -> VersionReading:

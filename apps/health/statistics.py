@@ -24,7 +24,9 @@ BASELINE_BATCHES = 12
 MIN_BATCHES = 3
 MIN_LATENCY_INCREASE_MS = 50.0
 
-MIN_REQUESTS = 10
+# Without a failure, the 95% upper bound on the error rate of n requests is about 3 / n (the rule of three).
+MAX_UPPER_BOUND_FACTOR = 5  # a pass needs enough requests to bring that bound within this multiple of the threshold
+MIN_REQUESTS_RANGE = (20, 100)
 MIN_FAILURES = 3
 MIN_ERROR_INCREASE_PERCENT = 1.0  # percentage points
 CONFIDENCE = 0.95  # of the upper bound on an error rate
@@ -69,7 +71,10 @@ class Effect:
 
 @dataclass(frozen=True)
 class SeriesComparison:
-    """The outcome for a series and its summary statistics. The median of an empty series is None."""
+    """The outcome for a series and its summary statistics. The median of an empty series is None.
+
+    `looks_higher` means that the difference is large enough for a regression, which the test could not confirm.
+    """
 
     outcome: Outcome
     observed_count: int
@@ -77,6 +82,7 @@ class SeriesComparison:
     observed_median: float | None
     baseline_median: float | None
     p_value: float | None = None
+    looks_higher: bool = False
 
 
 @dataclass(frozen=True)
@@ -129,12 +135,12 @@ def compare_series(
 
     outcome = Outcome.INSUFFICIENT_DATA
     p_value = None
+    effect = Effect(median(observed), median(baseline), min_increase) if observed and baseline else None
     has_enough_batches = smallest_p_value <= criteria.significance_level
     # An old baseline also differs by load and time of day, so it requires the whole window and stricter criteria.
     may_decide_now = is_final or is_baseline_recent
-    if has_enough_batches and may_decide_now:
+    if effect and has_enough_batches and may_decide_now:
         p_value = compute_mann_whitney_p(observed_batches, baseline_batches)
-        effect = Effect(median(observed), median(baseline), min_increase)
         is_significant = effect.meets(criteria) and p_value <= criteria.significance_level
         if is_significant and (is_baseline_recent or _meets_old_baseline_criteria(effect, p_value, smallest_p_value)):
             outcome = Outcome.REGRESSION
@@ -149,6 +155,9 @@ def compare_series(
         observed_median=median(observed) if observed else None,
         baseline_median=median(baseline) if baseline else None,
         p_value=p_value,
+        looks_higher=outcome is Outcome.INSUFFICIENT_DATA
+        and effect is not None
+        and effect.meets(FINAL_SERIES_CRITERIA),
     )
 
 
@@ -172,11 +181,21 @@ def compare_errors(
     exceeds_baseline = baseline is not None and _exceeds_baseline(observed, baseline, criteria)
     if exceeds_threshold or exceeds_baseline:
         outcome = Outcome.REGRESSION
-    elif is_final and observed.requests >= MIN_REQUESTS and observed.percent <= threshold_percent:
+    elif (
+        is_final and observed.requests >= get_min_requests(threshold_percent) and observed.percent <= threshold_percent
+    ):
         outcome = Outcome.NO_REGRESSION
     else:
         outcome = Outcome.INSUFFICIENT_DATA
     return ErrorComparison(outcome, exceeds_threshold, exceeds_baseline)
+
+
+def get_min_requests(threshold_percent: float) -> int:
+    """Return how many requests a pass needs."""
+    low, high = MIN_REQUESTS_RANGE
+    if threshold_percent <= 0:
+        return high
+    return min(max(math.ceil(300 / (MAX_UPPER_BOUND_FACTOR * threshold_percent)), low), high)
 
 
 def compute_upper_bound_percent(counts: ErrorCounts) -> float:

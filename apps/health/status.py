@@ -1,12 +1,12 @@
 """Environment health: the latest measurement for each of the organisation's thresholds.
 
-Measurement sources register themselves. Without a recent measurement, health is unknown, never healthy.
+Other sources than synthetic checks register themselves. Without a recent measurement, health is unknown, never healthy.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
@@ -15,6 +15,7 @@ from django.utils import timezone
 
 from apps.core.hooks import HookList
 from apps.deployments.models import Environment
+from apps.health import readings
 
 ERROR_RATE = "error_rate"
 
@@ -118,10 +119,28 @@ def get_health_by_environment(environments: Collection[Environment], now: dateti
     if not environments:
         return {}
     measurements: dict[UUID, list[Measurement]] = defaultdict(list)
-    for source in _sources:
+    for source in (_iter_synthetic_measurements, *_sources):
         for environment_id, measurement in source(environments, now or timezone.now()):
             measurements[environment_id].append(measurement)
     return {environment.pk: Health(tuple(measurements[environment.pk])) for environment in environments}
+
+
+def _iter_synthetic_measurements(
+    environments: Collection[Environment], now: datetime
+) -> Iterator[tuple[UUID, Measurement]]:
+    """Yield each environment's current error rate together with its threshold."""
+    errors_by_environment = readings.get_current_errors(environments)
+    for environment in environments:
+        errors = errors_by_environment.get(environment.pk)
+        if errors is None:
+            continue
+        threshold = environment.error_limit_percent
+        text = f"{format_percent(errors.percent)} error rate ({errors.description}, threshold {threshold:g}%)"
+        position = "above" if errors.percent > threshold else "within"
+        summary = f"The error rate is {position} the threshold"
+        is_stale = readings.is_stale(environment, errors.measured_at, now)
+        measurement = Measurement(errors.percent, threshold, text, errors.measured_at, is_stale, ERROR_RATE, summary)
+        yield environment.pk, measurement
 
 
 def get_health(environment: Environment, now: datetime | None = None) -> Health:

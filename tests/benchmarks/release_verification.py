@@ -100,7 +100,7 @@ def schedule_url_samples(window: Window, *, is_baseline: bool = False) -> list[V
     count = (window.end - window.first_sample_at) // window.sample_interval
     times = [window.first_sample_at + number * window.sample_interval for number in range(count)]
     return [
-        VerificationSample(measured_at=time, requests=window.requests_per_sample, is_baseline=is_baseline)
+        VerificationSample(measured_at=time, requests=window.get_requests_per_path(1), is_baseline=is_baseline)
         for time in times
     ]
 
@@ -108,7 +108,8 @@ def schedule_url_samples(window: Window, *, is_baseline: bool = False) -> list[V
 def schedule_readings(window: Window, *, is_baseline: bool = False) -> list[VerificationSample]:
     samples = []
     time = window.start
-    while time := window.get_next_reading_at(time):
+    while time < window.end:
+        time = window.get_next_reading_at(time)
         span_seconds = 60 * window.reading_minutes
         samples.append(
             VerificationSample(
@@ -119,8 +120,8 @@ def schedule_readings(window: Window, *, is_baseline: bool = False) -> list[Veri
 
 
 def schedule_probe_history() -> list[VerificationSample]:
-    interval = baseline.PROBE_HISTORY / baseline.MAX_SAMPLES_PER_SOURCE
-    times = [START - number * interval for number in range(baseline.MAX_SAMPLES_PER_SOURCE, 0, -1)]
+    interval = baseline.PROBE_HISTORY / baseline.MAX_SAMPLES_PER_SERIES
+    times = [START - number * interval for number in range(baseline.MAX_SAMPLES_PER_SERIES, 0, -1)]
     return [
         VerificationSample(source=PUBLIC_URL_SOURCE, measured_at=time, requests=6, is_baseline=True) for time in times
     ]

@@ -65,21 +65,23 @@ def test_connection_reset_counts_as_failure(environment, provider_simulators):
 
 
 @pytest.mark.parametrize(
-    ("location", "status", "detail"),
+    ("location", "status", "counts", "detail"),
     [
-        ("/login?token=secret", 200, ""),
-        ("/login?token=secret", 500, "/ redirected to /login, which returned 500"),
-        ("/login", 401, ""),
-        ("https://sso.invalid/", 500, ""),
+        ("/login?token=secret", 200, (1, 0), ""),
+        ("/login?token=secret", 500, (1, 1), "/ redirected to /login, which returned 500"),
+        ("/", 200, (1, 1), "/ redirected to /, which returned 302 in a chain of redirects that does not end"),
+        ("/login", 401, (0, 0), "/ redirected to /login, which returned 401 from a sign-in check"),
+        ("https://sso.invalid/", 500, (0, 0), "/ returned 302 to https://sso.invalid/, which checks do not follow"),
     ],
 )
-def test_round_counts_a_server_error_behind_a_redirect(environment, tmp_path, monkeypatch, location, status, detail):
+def test_round_counts_the_page_behind_a_redirect(environment, tmp_path, monkeypatch, location, status, counts, detail):
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     with serve_site(tmp_path) as site:
         site.redirects, site.status = {"/": location}, status
         environment.public_url, environment.probe, environment.serving = site.url, {}, {}
         probe_round = probe_environment(environment)
-    assert (probe_round.requests, probe_round.failures, probe_round.detail) == (1, 1 if detail else 0, detail)
+    assert (probe_round.requests, probe_round.failures) == counts
+    assert probe_round.detail.partition(". ")[0] == detail
 
 
 def test_round_reads_the_version_behind_a_redirect(environment, tmp_path, monkeypatch):
@@ -271,13 +273,25 @@ def test_dns_failure_counts_as_unmeasured(environment):
 
 
 def test_rounds_of_previous_release_are_ignored(environment):
-    create_rounds(environment, 1, 1, 0, every=15, requests=1)
+    *_, latest = create_rounds(environment, 1, 1, 0, every=15, requests=1)
     assert readings.get_readings(environment).error_percent == pytest.approx(66.7, abs=0.1)
-    # Only the last, successful round is newer than the release.
-    environment.live_since = timezone.now() - timedelta(seconds=10)
+    ProbeRound.objects.filter(pk=latest.pk).update(live_since=latest.at)
     assert readings.get_readings(environment).error_percent == 0
-    ((_, measured),) = readings.iter_measurements([environment], timezone.now())
-    assert measured.is_within_threshold
+    assert get_health(environment).state == "in_order"
+
+
+def test_later_release_does_not_change_the_past_of_a_chart(environment):
+    create_rounds(environment, *[5] * 12, ago=130)
+    for probe_round in create_rounds(environment, *[0] * 12, ago=10):
+        ProbeRound.objects.filter(pk=probe_round.pk).update(live_since=environment.created_at)
+    since, until = timezone.now() - timedelta(minutes=10), timezone.now()
+    points = readings.get_error_rate_series(environment, since, until)
+    assert {percent for _, percent in points} == {50, 0}
+
+    create_live_deployment(environment, "v3", 0)
+    environment.refresh_from_db()
+
+    assert readings.get_error_rate_series(environment, since, until) == points
 
 
 def test_backlog_is_worked_off_in_one_call(environment, monkeypatch):

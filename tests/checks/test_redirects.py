@@ -36,8 +36,8 @@ def secure_site(tmp_path, monkeypatch):
 
 @pytest.fixture
 def environment(site, monkeypatch):
-    for module in ("url_checks", "served_version"):
-        monkeypatch.setattr(f"apps.checks.{module}.find_probe_route", lambda environment: None)
+    for module in ("checks.url_checks", "health.served_version"):
+        monkeypatch.setattr(f"apps.{module}.find_probe_route", lambda environment: None)
     return Environment(public_url=f"http://shop.test:{site.server_port}")
 
 
@@ -166,12 +166,13 @@ def test_redirect_to_another_site_shows_only_that_the_public_url_responds(enviro
     assert site.paths == [check["path"]]
 
 
-@pytest.mark.parametrize(("status", "percent", "is_measured"), [(200, 0, True), (500, 100, True), (403, 0, False)])
-def test_error_rate_counts_server_errors_behind_a_redirect(environment, site, status, percent, is_measured):
+@pytest.mark.parametrize(
+    ("status", "percent", "passed"), [(200, 0, True), (500, 100, False), (404, 100, False), (403, None, None)]
+)
+def test_error_rate_counts_the_page_behind_a_redirect(environment, site, status, percent, passed):
     site.redirects, site.status = {"/": "/login"}, status
     result = run_check(environment, {"failing_percent": 1})
-    assert result.failing_percent == percent
-    assert result.message.endswith("For 20 of the requests, only a redirect was measured.") is not is_measured
+    assert (result.failing_percent, result.passed) == (percent, passed)
 
 
 def test_version_is_read_behind_a_redirect(environment, site):

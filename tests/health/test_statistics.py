@@ -125,8 +125,8 @@ def test_mann_whitney_keeps_its_level_with_ties():
     ("observed", "baseline", "outcome"),
     [
         (ErrorCounts(0, 0), None, Outcome.INSUFFICIENT_DATA),
-        (ErrorCounts(9, 0), None, Outcome.INSUFFICIENT_DATA),
-        (ErrorCounts(12, 0), None, Outcome.NO_REGRESSION),
+        (ErrorCounts(19, 0), None, Outcome.INSUFFICIENT_DATA),
+        (ErrorCounts(20, 0), None, Outcome.NO_REGRESSION),
         (ErrorCounts(12, 1), ErrorCounts(360, 0), Outcome.INSUFFICIENT_DATA),
         (ErrorCounts(12, 6), None, Outcome.REGRESSION),
         (ErrorCounts(180, 2), ErrorCounts(100_000, 0), Outcome.NO_REGRESSION),

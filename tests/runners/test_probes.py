@@ -73,8 +73,8 @@ def report_url(url, *, supports_probes=True):
 
 
 def take_sample(environment):
-    window = SimpleNamespace(requests_per_sample=1)
-    return sampling.sample_public_url(environment, None, window, timezone.now(), find_probe_route(environment))
+    window = SimpleNamespace(get_requests_per_path=lambda path_count: 1)
+    return sampling.sample_public_url(environment, None, window, timezone.now(), find_probe_route(environment))[0]
 
 
 @pytest.fixture

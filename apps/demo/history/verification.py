@@ -11,6 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.detection.verification import observations
+from apps.health.definition import list_paths
 from apps.health.models import VerificationSample
 
 SAMPLE_INTERVAL = timedelta(minutes=1)
@@ -45,12 +46,15 @@ def verify_release(deployment: Deployment, outage: Outage | None = None) -> None
     first_number = -BASELINE_SAMPLE_COUNT if has_previous else 0
     last_number = timedelta(minutes=period.environment.verification_minutes) // SAMPLE_INTERVAL
     noise = Random(deployment.version)  # noqa: S311 # nosec B311 # sample data
+    path = list_paths(period.environment)[0]
     samples = []
     for number in range(first_number, last_number):
         measured_at = period.started_at + (number + 0.5) * SAMPLE_INTERVAL  # the middle of its interval
         failures = outage.count_failures(measured_at) if outage else 0
         latency_ms = FAILING_LATENCY_MS if failures else HEALTHY_LATENCY_MS
         sample = VerificationSample(
+            path=path,
+            page=path,
             is_baseline=number < 0,
             measured_at=measured_at,
             requests=REQUESTS_PER_SAMPLE,

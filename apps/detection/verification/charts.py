@@ -12,7 +12,8 @@ from uuid import UUID
 from django.db.models import F
 
 from apps.deployments.models import Deployment, Environment
-from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.definition import HOME_PATH
+from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.statistics import compute_known_median
 from apps.health.window import Window
 
@@ -29,6 +30,7 @@ class Sample(NamedTuple):
 
     observation_id: UUID
     source: str
+    path: str
     is_baseline: bool
     measured_at: datetime
     requests: int
@@ -108,7 +110,11 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
         .distinct("deployment_id")
     )
     # A sample with a `problem` could not be measured.
-    rows = VerificationSample.objects.filter(observation__in=observations, problem="").order_by("measured_at")
+    rows = (
+        VerificationSample.objects.filter(observation__in=observations, problem="")
+        .exclude(source=HOST_SOURCE)
+        .order_by("measured_at")
+    )
     samples_by_observation = defaultdict(list)
     for values in rows.values_list(*Sample._fields):
         sample = Sample(*values)
@@ -128,13 +134,29 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], en
     for source in sorted({sample.source for sample in samples}, reverse=True):
         source_samples = [sample for sample in samples if sample.source == source]
         for metric in (ERROR_RATE, LATENCY, ERROR_EVENTS):
-            if metric.aggregate(source_samples) is None:
+            charted_samples = _select_worst_path(metric, source_samples)
+            if metric.aggregate(charted_samples) is None:
                 continue
             threshold = environment.error_limit_percent if metric is ERROR_RATE else None
             charts.append(
-                _build_chart(metric, source_samples, observation.window, observation.baseline_version, threshold)
+                _build_chart(metric, charted_samples, observation.window, observation.baseline_version, threshold)
             )
     return charts
+
+
+def _select_worst_path(metric: Metric, samples: Sequence[Sample]) -> Sequence[Sample]:
+    """Return the samples of the path whose value rose most, or all samples if none rose or there are no paths."""
+
+    def get_increase(path: str) -> float:
+        before = metric.aggregate([sample for sample in samples if sample.path == path and sample.is_baseline])
+        after = metric.aggregate([sample for sample in samples if sample.path == path and not sample.is_baseline])
+        return (after or 0) - (before or 0)
+
+    paths = sorted({sample.path for sample in samples if not sample.is_baseline})
+    worst_path = max(paths, key=get_increase, default="")
+    if metric is ERROR_RATE and get_increase(worst_path) <= 0:  # unlike latencies, error rates can be combined
+        return samples
+    return [sample for sample in samples if sample.path in (worst_path, "")]
 
 
 def _build_chart(
@@ -154,9 +176,11 @@ def _build_chart(
     y_axis_top = max(highest_point, threshold or 0)
     scale = HEADROOM * y_axis_top if y_axis_top else 1  # values are divided by it, so it must not be zero
     source = samples[0].source
+    paths = {sample.path for sample in after}
+    url_label = paths.pop() if len(paths) == 1 and not paths <= {"", HOME_PATH} else "public URL"
     return Chart(
         title=metric.title,
-        source="public URL" if source == PUBLIC_URL_SOURCE else f"{source} connection",
+        source=url_label if source == PUBLIC_URL_SOURCE else f"{source} connection",
         baseline_version=baseline_version,
         before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale)),
         after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale)),

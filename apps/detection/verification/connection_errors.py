@@ -31,7 +31,7 @@ def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list
         .distinct("live_period__deployment_id")
     )
     # Take the latest sample with an error message (`detail`) for each connection (`source`). Prefer a failed request to
-    # missing data: in descending alphabetical order, the `problem` "source_error" comes before "no_data".
+    # missing data: in descending alphabetical order, the `problem` "source_error" comes first.
     samples = (
         VerificationSample.objects.filter(observation__in=observations.values("pk"), is_baseline=False)
         .exclude(source=PUBLIC_URL_SOURCE)

@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from django.utils.text import Truncator
+
 from apps.deployments.verification import Verification, VerificationState
-from apps.detection.verification.assessment import Assessment, SourceSamples, Status
-from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample
+from apps.detection.verification.assessment import Series
+from apps.detection.verification.findings import LIVE_TRAFFIC, Assessment, Status
+from apps.detection.verification.host_assessment import assess_host
+from apps.detection.verification.interruptions import find_interruptions
+from apps.health.definition import HOME_PATH
+from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
+from apps.health.series import SeriesKey, group_by_series
 from apps.health.window import Window
 from rollback_portal.sdk.durations import format_duration
+
+SOURCE_LABELS = {PUBLIC_URL_SOURCE: "Public URL", HOST_SOURCE: "Host"}
+SERIOUSNESS = {Status.FAILED: 3, Status.OTHER_VERSION: 2, Status.IN_DOUBT: 1}
+MAX_COVERAGE_PATH_LENGTH = 30
 
 
 @dataclass(frozen=True)
@@ -48,74 +59,179 @@ class IncidentContext:
 
 @dataclass(frozen=True)
 class Evidence:
-    """Everything that a verdict depends on. `samples` are in time order and include the baseline."""
+    """Everything that a verdict depends on. `samples` are in time order and include the baseline.
+
+    `host_problem` is the fault that the hosting provider reports when the window ends.
+    """
 
     window: Window
     samples: Sequence[VerificationSample]
     threshold_percent: float
     baseline_version: str = ""
     incidents: IncidentContext = IncidentContext()
+    host_problem: str = ""
 
 
-def decide(evidence: Evidence, now: datetime) -> Verification:
+@dataclass(frozen=True)
+class Verdict(Verification):
+    """A verification result, and what else an inconclusive one found. See `Finding`."""
+
+    looks_faulty: bool = False
+    may_have_other_cause: bool = False
+    may_resolve: bool = False
+
+
+def decide(evidence: Evidence, now: datetime) -> Verdict:
     """Return the release's verdict from the samples up to `now`. It can fail early, but not pass early."""
     window = evidence.window
     incidents = evidence.incidents
-    assessments = assess_sources(evidence, now)
+    assessments = _assess(evidence, now)
     statuses = {assessment.status for assessment in assessments}
-    details = " ".join(assessment.text for assessment in assessments)
-    elapsed = format_duration(min(now, window.end) - window.start)
+    elapsed = format_duration(max(min(now, window.end) - window.start, timedelta()))
     # If another version was serving traffic, the samples can neither fail nor pass this release.
     measured_this_release = Status.OTHER_VERSION not in statuses
 
     if measured_this_release and Status.FAILED in statuses:
+        details = _describe(assessments, explained={Status.FAILED})
         if incidents.may_explain_failure:
-            reason = "An incident began before this release, so the release may not be the cause."
-            return Verification(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-        return Verification(VerificationState.FAILED, f"Regression found after {elapsed}. {details}")
+            reason = f"An incident began before this release, so the release may not be the cause. {details}"
+            return Verdict(VerificationState.INCONCLUSIVE, reason, looks_faulty=True, may_have_other_cause=True)
+        return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}")
     if now < window.end:
-        return Verification(VerificationState.PENDING, f"Observing for {format_duration(window.length)}.")
+        return Verdict(VerificationState.PENDING, _describe_progress(window, now))
 
     if not assessments:
         reason = f"No samples were taken in {elapsed}. Check that a worker is running."
-        return Verification(VerificationState.INCONCLUSIVE, reason)
+        return Verdict(VerificationState.INCONCLUSIVE, reason)
+    details = _describe(assessments, explained=set(Status))
     # One passing source of samples is enough, unless another casts doubt on the release.
-    has_passed = measured_this_release and Status.PASSED in statuses and Status.IN_DOUBT not in statuses
-    if not has_passed:
-        return Verification(VerificationState.INCONCLUSIVE, f"Not enough evidence after {elapsed}. {details}")
+    if not measured_this_release or Status.PASSED not in statuses or Status.IN_DOUBT in statuses:
+        return Verdict(
+            VerificationState.INCONCLUSIVE,
+            f"Not enough evidence after {elapsed}. {details}",
+            looks_faulty=_looks_faulty(assessments),
+            may_have_other_cause=incidents.may_explain_failure,
+            may_resolve=measured_this_release and _may_resolve(assessments) and not incidents.has_unmeasured_incident,
+        )
     if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
         reason = "An incident was open during the window. Resolve it to observe the release again."
-        return Verification(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-    return Verification(VerificationState.VERIFIED, f"No regression found in {elapsed}. {details}")
+        return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
+    return Verdict(
+        VerificationState.VERIFIED, f"No regression found in {elapsed}. {details}", _describe_coverage(assessments)
+    )
 
 
-def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verification:
+def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:
     """Return the verdict on a release that was replaced before its window ended."""
     elapsed = format_duration(max(replaced_at - evidence.window.start, timedelta()))
-    measurement_texts = [
-        assessment.figures for assessment in assess_sources(evidence, replaced_at) if assessment.figures
-    ]
     summary = f"Replaced after {elapsed} of a {format_duration(evidence.window.length)} window."
-    return Verification(VerificationState.INCONCLUSIVE, " ".join([summary, *measurement_texts]))
+    assessments = _assess(evidence, replaced_at)
+    details = _describe(assessments, explained={Status.FAILED})
+    return Verdict(
+        VerificationState.INCONCLUSIVE,
+        f"{summary} {details}".strip(),
+        looks_faulty=_looks_faulty(assessments),
+        may_have_other_cause=evidence.incidents.may_explain_failure,
+    )
 
 
-def assess_sources(evidence: Evidence, now: datetime) -> list[Assessment]:
-    """Assess the release once per source of health samples, such as the public URL, against that source's baseline."""
-    observed = [sample for sample in evidence.samples if not sample.is_baseline and sample.measured_at <= now]
-    baseline = [sample for sample in evidence.samples if sample.is_baseline]
-    observed_sources = {sample.source for sample in observed}
-    sources = sorted(observed_sources, key=lambda source: (source != PUBLIC_URL_SOURCE, source))  # public URL first
+def is_awaiting_data(evidence: Evidence, now: datetime) -> bool:
+    """Return True if a connection's data for the end of the window may still arrive."""
+    return any(series.is_awaiting_data(now) for series in _list_series(evidence, now) if not series.is_url)
 
-    assessments = []
-    for source in sources:
-        source_samples = SourceSamples(
-            source=source,
-            samples=[sample for sample in observed if sample.source == source],
-            baseline=[sample for sample in baseline if sample.source == source],
+
+def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
+    assessments = [series.assess() for series in _list_series(evidence, now)]
+    host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]
+    if host_samples or evidence.host_problem:
+        assessments.append(Assessment(SeriesKey(HOST_SOURCE), assess_host(host_samples, evidence.host_problem)))
+    return assessments
+
+
+def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
+    """Return a series for each path of the public URL, and then for each connection."""
+    observed = [
+        sample
+        for sample in evidence.samples
+        if not sample.is_baseline and sample.source != HOST_SOURCE and sample.measured_at <= now
+    ]
+    baselines = group_by_series(sample for sample in evidence.samples if sample.is_baseline)
+    interruptions = find_interruptions(observed, evidence.window)
+    samples_by_key = group_by_series(observed)
+    return [
+        Series(
+            key=key,
+            samples=[sample for sample in samples_by_key[key] if sample.problem != SampleProblem.PRIOR],
+            prior=sorted(
+                (sample for sample in samples_by_key[key] if sample.problem == SampleProblem.PRIOR),
+                key=lambda sample: sample.span_seconds,
+            ),
+            baseline=baselines.get(key) or baselines.get(SeriesKey(key.source), []),  # earlier versions had no paths
             baseline_version=evidence.baseline_version or "the previous release",
             threshold_percent=evidence.threshold_percent,
             window=evidence.window,
             progress=evidence.window.get_progress(now),
+            interruptions=interruptions,
         )
-        assessments.append(source_samples.assess())
-    return assessments
+        for key in sorted(samples_by_key, key=lambda key: (key.source != PUBLIC_URL_SOURCE, key))
+    ]
+
+
+def _looks_faulty(assessments: Sequence[Assessment]) -> bool:
+    if any(assessment.status is Status.OTHER_VERSION for assessment in assessments):
+        return False
+    return any(assessment.status is Status.FAILED or assessment.finding.looks_faulty for assessment in assessments)
+
+
+def _may_resolve(assessments: Sequence[Assessment]) -> bool:
+    """Return True if a longer window may settle every doubt, confirm a fault, or give some source enough data."""
+    if doubts := [assessment.finding for assessment in assessments if assessment.status is Status.IN_DOUBT]:
+        return all(doubt.may_resolve for doubt in doubts) or any(
+            doubt.may_resolve and doubt.looks_faulty for doubt in doubts
+        )
+    return any(assessment.finding.may_resolve for assessment in assessments)
+
+
+def _describe_progress(window: Window, now: datetime) -> str:
+    length = format_duration(window.planned_length)
+    if now < window.start:
+        return f"Waiting for the warm-up to end, then observing for {length}."
+    if window.extension:
+        return f"Observing for {format_duration(window.extension)} longer, because {length} gave no verdict."
+    return f"Observing for {length}."
+
+
+def _describe(assessments: Sequence[Assessment], explained: Collection[Status]) -> str:
+    """Return each series' figures, the most serious first, with the explanations of the `explained` statuses."""
+    has_several_paths = sum(assessment.key.source == PUBLIC_URL_SOURCE for assessment in assessments) > 1
+    texts = []
+    for assessment in sorted(assessments, key=lambda assessment: SERIOUSNESS.get(assessment.status, 0), reverse=True):
+        source, path = assessment.key
+        is_one_of_several = has_several_paths and source == PUBLIC_URL_SOURCE
+        explanation = assessment.finding.explanation if assessment.status in explained else ""
+        is_minor = (
+            is_one_of_several and assessment.figures and not explanation and assessment.status is not Status.FAILED
+        )
+        text = assessment.brief if is_minor else f"{assessment.figures} {explanation}".strip()
+        label = f"Path {path}" if is_one_of_several else SOURCE_LABELS.get(source, f"{source.capitalize()} connection")
+        if text:
+            texts.append(f"{label}: {text}")
+    return " ".join(texts)
+
+
+def _describe_coverage(assessments: Sequence[Assessment]) -> str:
+    """Return what a pass rests on, such as "home page only" or "2 of 3 paths and live traffic"."""
+    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
+    passed = [assessment for assessment in assessments if assessment.status is Status.PASSED]
+    # Paths that lead to the same page, such as a sign-in page, count once.
+    pages = {assessment.coverage for assessment in passed if assessment in paths}
+    parts = []
+    if len(pages) > 1:
+        parts.append(f"{len(pages)} paths" if len(pages) == len(paths) else f"{len(pages)} of {len(paths)} paths")
+    elif any(assessment.key.path == HOME_PATH for assessment in passed):
+        parts.append("home page")
+    else:
+        parts.extend(Truncator(page).chars(MAX_COVERAGE_PATH_LENGTH) for page in pages if page)
+    if any(assessment.coverage == LIVE_TRAFFIC for assessment in passed):
+        parts.append(LIVE_TRAFFIC)
+    return f"{parts[0]} only" if len(parts) == 1 and len(pages) <= 1 else " and ".join(parts)

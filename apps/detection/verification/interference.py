@@ -9,11 +9,13 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import MONITORING_SOURCE
 from apps.deployments.production.host import get_hosting_connection
 from apps.deployments.verification import VerificationState
 from apps.detection.maintenance import find_maintenance
 from apps.detection.verification.decision import IncidentContext
 from apps.health.baseline import follows_failed_release
+from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
 from apps.health.source_changes import find_last_change
 from apps.health.window import Window
@@ -52,12 +54,12 @@ def _has_traffic_split(environment: Environment) -> bool:
     return len(serving_releases) > 1 and get_hosting_connection(environment) is not None
 
 
-def has_new_url(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
-    """Return True if the public URL or its version endpoint has changed since the window started."""
+def has_new_sources(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    """Return True if the public URL, the monitoring settings or a metric connection changed during the window."""
     environment = observation.live_period.environment
     if observation.public_url != environment.public_url:
         return True
-    changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE], now)
+    changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], now)
     return changed_at is not None and changed_at > window.start
 
 

@@ -7,39 +7,32 @@ the live release cannot change between a verdict and its storage. Marks (`good`,
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from django.db import transaction
 
-from apps.deployments import events
-from apps.deployments.event_names import get_deployment_names
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import lock_environment
-from apps.deployments.verification import Verification, VerificationState
+from apps.deployments.verification import VerificationState
 from apps.detection import failed_verifications
-from apps.detection.verification import decision, interference
+from apps.detection.verification import decision, interference, verdict_storage
+from apps.detection.verification.decision import Verdict
+from apps.health import sampling
 from apps.health.baseline import collect_baseline, find_previous_period
+from apps.health.metrics import has_metric_source
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.sampling import has_metric_source
 from apps.health.window import MINUTE, Window
-from apps.timeline.audit_log import SYSTEM, record_event
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
 MAX_WAIT = timedelta(days=2)  # for a window to start
-MAX_METRICS_DELAY = timedelta(seconds=90)  # how long the verdict waits for a connection's last reading
-METRICS_POLL_INTERVAL = timedelta(seconds=2)  # while the verdict waits for that reading
+MAX_METRICS_DELAY = timedelta(minutes=20)  # beyond any source's own limit; applies if no worker reads the metrics
+LATE_DATA_INTERVAL = timedelta(seconds=15)  # between readings while the verdict waits for late data
 SCHEDULING_SLACK = timedelta(seconds=2)  # a check that is due just after a poll would wait for the next one
 
-EVENT_BY_STATE = {
-    VerificationState.VERIFIED: events.VERIFIED,
-    VerificationState.FAILED: events.VERIFICATION_FAILED,
-    VerificationState.INCONCLUSIVE: events.VERIFICATION_INCONCLUSIVE,
-}
-NO_SOURCE_REASON = (
-    "There is nothing to measure. Give the environment a public URL, or a metrics or errors connection, to verify its "
-    "releases."
-)
+NO_SOURCE_ADVICE = "Give the environment a public URL, or a metrics or errors connection, to verify its releases."
+NO_SOURCE_REASON = f"There is nothing to measure. {NO_SOURCE_ADVICE}"
 NOT_OBSERVED_REASON = "Replaced before its observation started."
 
 
@@ -53,10 +46,13 @@ def start(deployment: Deployment, now: datetime) -> bool:
         return False
     period = environment.live_periods.filter(deployment=deployment, ended_at=None).first()
     if period is None:  # the deployment is not live, so there is nothing to observe
-        _store_on_deployment(deployment, _build_inconclusive(NOT_OBSERVED_REASON))
+        verdict_storage.store(deployment, _build_inconclusive(NOT_OBSERVED_REASON), now)
         return True
     observation = ReleaseObservation.objects.create(
-        organisation_id=environment.organisation_id, live_period=period, created_at=now
+        organisation_id=environment.organisation_id,
+        live_period=period,
+        created_at=now,
+        attempt=deployment.verification_attempt,
     )
     verdict = _evaluate(observation, now)
     _apply(observation, verdict, now)
@@ -66,7 +62,7 @@ def start(deployment: Deployment, now: datetime) -> bool:
 @transaction.atomic
 def advance(
     claimed: ReleaseObservation, samples: Sequence[VerificationSample], now: datetime, *, defer_failure: bool = False
-) -> Verification | None:
+) -> Verdict | None:
     """Store a release's new health samples and its verdict at `now`, and schedule the next check.
 
     Return None if the observation has finished or is no longer claimed by this worker.
@@ -94,14 +90,22 @@ def add_metric_samples(claimed: ReleaseObservation, samples: Sequence[Verificati
         pk=claimed.pk, finished_at=None, started_at=claimed.started_at, next_metrics_at=claimed.next_metrics_at
     )
     observation = unchanged.select_for_update(no_key=True).first()
-    if observation and observation.window:
-        _save_samples(observation, samples)
-        observation.next_metrics_at = observation.window.get_next_reading_at(now)
-        observation.save(update_fields=["next_metrics_at"])
+    if observation is None or (window := observation.window) is None:
+        return
+    observation.live_period = claimed.live_period
+    sampling.add_probe_rates(observation.live_period.environment, samples)
+    _save_samples(observation, samples)
+    if now < window.end:
+        observation.next_metrics_at = window.get_next_reading_at(now)
+    elif samples and decision.is_awaiting_data(_load_evidence(observation, window), now):
+        observation.next_metrics_at = now + LATE_DATA_INTERVAL
+    else:
+        observation.next_metrics_at = None
+    observation.save(update_fields=["next_metrics_at"])
 
 
 @transaction.atomic
-def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: datetime) -> Verification:
+def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: datetime) -> Verdict:
     """Verify a release from previously recorded samples, and store the verdict that a live observation would reach.
 
     Nobody is notified of a failure. If there is no verdict by `now`, the workers continue the observation.
@@ -114,6 +118,7 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
         organisation_id=environment.organisation_id,
         live_period=period,
         created_at=window.start,
+        attempt=period.deployment.verification_attempt,
         started_at=window.start,
         ends_at=window.end,
         public_url=environment.public_url,
@@ -127,9 +132,7 @@ def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: da
     return _conclude_replay(observation, evidence, observed_until)
 
 
-def _conclude_replay(
-    observation: ReleaseObservation, evidence: decision.Evidence, observed_until: datetime
-) -> Verification:
+def _conclude_replay(observation: ReleaseObservation, evidence: decision.Evidence, observed_until: datetime) -> Verdict:
     """Store and return the verdict on recorded samples, dated when a live observation would have reached it."""
     period = observation.live_period
     decided_at = observed_until
@@ -144,11 +147,11 @@ def _conclude_replay(
         verdict = decision.decide_after_replacement(evidence, decided_at)
 
     if verdict.state == VerificationState.PENDING:
-        _store_on_deployment(period.deployment, verdict)
+        verdict_storage.store(period.deployment, verdict, decided_at)
     else:
         # A live observation would have stopped sampling at the verdict.
         observation.samples.filter(is_baseline=False, measured_at__gt=decided_at).delete()
-        _finish(observation, verdict, decided_at)
+        verdict_storage.finish(observation, verdict, decided_at)
     return verdict
 
 
@@ -184,7 +187,7 @@ def _lock(claimed: ReleaseObservation) -> ReleaseObservation | None:
     return observation
 
 
-def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
+def _evaluate(observation: ReleaseObservation, now: datetime) -> Verdict:
     """Return the verdict at `now` on whether the observed release is healthy."""
     period = observation.live_period
     environment = period.environment
@@ -198,10 +201,14 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verification:
     return _evaluate_live(observation, environment, now)
 
 
-def _evaluate_live(observation: ReleaseObservation, environment: Environment, now: datetime) -> Verification:
+def _evaluate_live(observation: ReleaseObservation, environment: Environment, now: datetime) -> Verdict:
     """Return the verdict on a live release, starting or restarting its window (the sampling period) as needed."""
+    attempt = observation.live_period.deployment.verification_attempt
+    if observation.attempt != attempt:  # it was deployed again, or someone asked to verify it again
+        _discard_window(observation)
+        observation.attempt, observation.created_at = attempt, now
     window = _resize_window(observation, environment, now)  # None if sampling has yet to start
-    if window and now >= window.end:
+    if window and now >= window.end and not interference.has_new_sources(observation, window, now):
         return _evaluate_complete(observation, window, now)
 
     # A rollout, rollback or maintenance would distort the samples, so start again once it has ended.
@@ -209,17 +216,17 @@ def _evaluate_live(observation: ReleaseObservation, environment: Environment, no
         _discard_window(observation)
         if now - observation.created_at > MAX_WAIT:
             return _build_inconclusive(f"Not observed, because {blocker} did not end within {MAX_WAIT.days} days.")
-        return Verification(VerificationState.PENDING, f"Waiting for {blocker} to end.")
+        return Verdict(VerificationState.PENDING, f"Waiting for {blocker} to end.")
 
     if window is None or _must_restart(observation, window, now):
         _discard_window(observation)
-        if not environment.public_url and not has_metric_source(environment):
+        if not _measures_requests(environment) and not sampling.reports_processes(environment):
             return _build_inconclusive(NO_SOURCE_REASON)
         window = _start_window(observation, now)
     return decision.decide(_load_evidence(observation, window), now)
 
 
-def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -> Verification:
+def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -> Verdict:
     """Return the verdict on a release that is no longer live, as of the time it was replaced."""
     window = observation.window
     if window is None:
@@ -230,47 +237,57 @@ def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -
     return decision.decide(evidence, replaced_at)
 
 
-def _evaluate_complete(observation: ReleaseObservation, window: Window, now: datetime) -> Verification:
-    """Return the verdict on a window that has ended. A fault that the hosting provider reports prevents a pass."""
-    is_reading_outstanding = observation.next_metrics_at is not None
-    if is_reading_outstanding and now < window.end + MAX_METRICS_DELAY:
-        return Verification(VerificationState.PENDING, "Waiting for the last metrics.")
-    verdict = decision.decide(_load_evidence(observation, window), now)
-    live_problem = observation.live_period.environment.live_problem  # the hosting provider's description of a fault
-    if verdict.state == VerificationState.VERIFIED and live_problem:
-        return _build_inconclusive(f"The host reports a fault: {live_problem.rstrip('.')}. {verdict.reason}")
+def _evaluate_complete(observation: ReleaseObservation, window: Window, now: datetime) -> Verdict:
+    """Return the verdict on a window that has ended, once its data is in. Extend it if more data may give one."""
+    if observation.next_metrics_at is not None and now < window.end + MAX_METRICS_DELAY:
+        return Verdict(VerificationState.PENDING, "Waiting for the last metrics.")
+    environment = observation.live_period.environment
+    evidence = replace(_load_evidence(observation, window), host_problem=environment.live_problem)
+    verdict = decision.decide(evidence, now)
+    if verdict.may_resolve and (extended := window.extend(now)):
+        _set_window(observation, extended, now)
+        return decision.decide(replace(evidence, window=extended), now)
+    if verdict.state == VerificationState.INCONCLUSIVE and not _measures_requests(environment):
+        return replace(verdict, reason=f"{verdict.reason} {NO_SOURCE_ADVICE}")
     return verdict
 
 
+def _measures_requests(environment: Environment) -> bool:
+    return bool(environment.public_url) or has_metric_source(environment)
+
+
 def _must_restart(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
-    has_new_url = interference.has_new_url(observation, window, now)
-    return has_new_url or interference.has_resolved_incident(observation, window, now)
+    has_new_sources = interference.has_new_sources(observation, window, now)
+    return has_new_sources or interference.has_resolved_incident(observation, window, now)
 
 
 def _start_window(observation: ReleaseObservation, now: datetime) -> Window:
     environment = observation.live_period.environment
-    window = Window(now, now + environment.verification_minutes * MINUTE)
+    start = now + timedelta(seconds=environment.monitoring.warm_up_seconds)
+    window = Window(start, start + environment.verification_minutes * MINUTE)
     baseline = collect_baseline(observation.live_period, now)
     _save_samples(observation, baseline.samples)
     observation.baseline_version = baseline.version
     observation.previous_was_failing = baseline.previous_was_failing
     observation.public_url = environment.public_url
     _set_window(observation, window, now)
+    if observation.next_metrics_at:
+        observation.next_metrics_at = now  # to read the traffic from before the release
     return window
 
 
 def _resize_window(observation: ReleaseObservation, environment: Environment, now: datetime) -> Window | None:
     """Apply a changed `verification_minutes` to the running observation window. Return None if it must restart."""
     window = observation.window
-    if window is None or now >= window.end:
+    length = environment.verification_minutes * MINUTE
+    if window is None or now >= window.end or window.extension or window.length == length:
         return window
-    end = max(window.start + environment.verification_minutes * MINUTE, now)  # never in the past
-    resized = Window(window.start, end)
+    resized = Window(window.start, max(window.start + length, now))  # it never ends in the past
     is_much_shorter = resized.length < window.length / 2
     if is_much_shorter and not _is_conclusive(observation, resized, now):
         # The samples so far were spaced for the longer window, and are too few for a verdict.
         _discard_window(observation)
-    elif resized != window:
+    else:
         _set_window(observation, resized, now)
     return observation.window
 
@@ -283,6 +300,7 @@ def _is_conclusive(observation: ReleaseObservation, window: Window, now: datetim
 def _set_window(observation: ReleaseObservation, window: Window, now: datetime) -> None:
     observation.started_at = window.start
     observation.ends_at = window.end
+    observation.extension_seconds = round(window.extension.total_seconds())
     has_metrics = has_metric_source(observation.live_period.environment)
     observation.next_metrics_at = window.get_next_reading_at(now) if has_metrics else None
 
@@ -310,15 +328,15 @@ def _save_samples(observation: ReleaseObservation, samples: Sequence[Verificatio
     VerificationSample.objects.bulk_create(samples)
 
 
-def _apply(observation: ReleaseObservation, verdict: Verification, now: datetime) -> None:
+def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
     """Schedule the next check, or finish the observation and respond to a failure of the live release."""
     period = observation.live_period
     if verdict.state == VerificationState.PENDING:
         observation.next_check_at = _get_next_check_at(observation, now)
         observation.save()
-        _store_on_deployment(period.deployment, verdict)
+        verdict_storage.store(period.deployment, verdict, now)
         return
-    _finish(observation, verdict, now)
+    verdict_storage.finish(observation, verdict, now)
     is_still_live = period.ended_at is None
     if verdict.state == VerificationState.FAILED and is_still_live:
         failed_verifications.handle_failure(period.deployment)
@@ -329,57 +347,15 @@ def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> dateti
     window = observation.window
     if window is None:  # observation has not started, for example because a rollout is still in progress
         return now + BLOCKED_CHECK_INTERVAL - SCHEDULING_SLACK
-    if now < window.first_sample_at:
+    if now < window.start:  # during a long warm-up, the release may be replaced
+        return min(window.first_sample_at, now + MINUTE) - SCHEDULING_SLACK
+    if now < window.first_sample_at - SCHEDULING_SLACK:
         return window.first_sample_at - SCHEDULING_SLACK
     if now >= window.end:  # only the last metrics are outstanding
-        return now + METRICS_POLL_INTERVAL
+        return now + min(window.sample_interval, LATE_DATA_INTERVAL) - SCHEDULING_SLACK
     next_sample_at = now + window.sample_interval - SCHEDULING_SLACK
     return min(next_sample_at, window.end)
 
 
-def _finish(observation: ReleaseObservation, verdict: Verification, now: datetime) -> None:
-    """End the observation, store its verdict on the deployment and write the audit event."""
-    observation.state = verdict.state
-    observation.reason = verdict.reason
-    observation.finished_at = now
-    observation.next_check_at = None
-    observation.next_metrics_at = None
-    observation.save()
-
-    period = observation.live_period
-    deployment = period.deployment
-    deployment.environment = period.environment  # reuse the loaded row
-    # If the deployment was replaced and has gone live again, store only a pass. Otherwise it is verified afresh.
-    is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
-    needs_new_observation = is_live_again and verdict.state != VerificationState.VERIFIED
-    if not needs_new_observation:
-        _store_on_deployment(deployment, verdict)
-    details = get_deployment_names(deployment)
-    record_event(
-        EVENT_BY_STATE[verdict.state], deployment, by=SYSTEM, occurred_at=now, reason=verdict.reason, **details
-    )
-
-
-def _store_on_deployment(deployment: Deployment, verdict: Verification) -> None:
-    """Store the verdict on the deployment. An inconclusive verdict does not replace an earlier failure."""
-    if verdict.state == VerificationState.INCONCLUSIVE:
-        verdict = _find_standing_failure(deployment) or verdict
-    if deployment.verification_state != verdict.state or deployment.verification_reason != verdict.reason:
-        deployment.verification_state = verdict.state
-        deployment.verification_reason = verdict.reason
-        deployment.save(update_fields=["verification_state", "verification_reason"])
-
-
-def _find_standing_failure(deployment: Deployment) -> Verification | None:
-    """Return the deployment's latest conclusive verdict if it is a failure, otherwise None."""
-    conclusive = ReleaseObservation.objects.filter(
-        live_period__deployment=deployment, state__in=[VerificationState.VERIFIED, VerificationState.FAILED]
-    )
-    latest = conclusive.order_by("-finished_at").first()
-    if latest is None or latest.state != VerificationState.FAILED:
-        return None
-    return Verification(VerificationState.FAILED, latest.reason)
-
-
-def _build_inconclusive(reason: str) -> Verification:
-    return Verification(VerificationState.INCONCLUSIVE, reason)
+def _build_inconclusive(reason: str) -> Verdict:
+    return Verdict(VerificationState.INCONCLUSIVE, reason)

@@ -25,17 +25,19 @@ from apps.deployments.production import host_polling
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.verification import VerificationState
 from apps.detection.verification import observations
-from apps.health import sampling
-from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health import metrics, sampling
+from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.window import Window
 
 POLL_SECONDS = 5
 BATCH_SIZE = 100
 MAX_THREADS = 32
 CHECK_LEASE = timedelta(seconds=45)  # if a worker dies, another continues after this
+MAX_FINAL_CHECK_DELAY = timedelta(seconds=30)
 METRICS_LEASE = timedelta(minutes=3)
 
 Samples = Sequence[VerificationSample]
+Sampler = Callable[[], Samples]
 
 
 @dataclass(frozen=True)
@@ -120,23 +122,35 @@ def _claim(due: QuerySet[ReleaseObservation], due_field: str, lease_end: datetim
 
 
 def _submit_check(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
-    """Start a health check of the release's public URL in a thread. After its verification window, sample nothing."""
+    """Start sampling the release's public URL and host in a thread."""
     period = observation.live_period
+    environment = period.environment
     window = _get_window_if_serving(observation)
-    samplers = []
-    if window and period.environment.public_url and now < window.end:
-        route = find_probe_route(period.environment)
-        samplers.append(partial(sampling.sample_public_url, period.environment, period.deployment, window, now, route))
+    samplers: list[Sampler] = []
+    if window and _is_sampling(observation, window, now):
+        samplers.append(partial(sampling.sample_host, environment, window, now))
+        if environment.public_url:
+            route = find_probe_route(environment)
+            samplers.append(partial(sampling.sample_public_url, environment, period.deployment, window, now, route))
     return PendingSamples(observation, executor.submit(_run_samplers, samplers))
 
 
+def _is_sampling(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    """Return True until the window's last check, or while it waits for metrics, since it may then be extended."""
+    overrun = observations.MAX_METRICS_DELAY if observation.next_metrics_at else MAX_FINAL_CHECK_DELAY
+    return window.first_sample_at - observations.SCHEDULING_SLACK <= now < window.end + overrun
+
+
 def _submit_reading(observation: ReleaseObservation, executor: Executor, now: datetime) -> PendingSamples:
-    """Start reading the release's metrics in a thread. If its verification window is long over, sample nothing."""
+    """Start reading the release's metrics in a thread. The first reading is of the traffic before the window."""
     window = _get_window_if_serving(observation)
-    samplers = []
+    samplers: list[Sampler] = []
     if window and now < window.end + observations.MAX_METRICS_DELAY:
-        sources = sampling.load_metric_sources(observation.live_period.environment)
-        samplers = [partial(sampling.sample_metrics, source, window, now) for source in sources]
+        sources = metrics.load_metric_sources(observation.live_period.environment)
+        if not observation.samples.filter(problem=SampleProblem.PRIOR).exists():
+            samplers += [partial(sampling.sample_prior_traffic, source, now) for source in sources]
+        if now >= window.get_next_reading_at(window.start):
+            samplers += [partial(sampling.sample_connection, source, window, now) for source in sources]
     return PendingSamples(observation, executor.submit(_run_samplers, samplers))
 
 
@@ -145,9 +159,9 @@ def _get_window_if_serving(observation: ReleaseObservation) -> Window | None:
     return None if period.ended_at or period.environment.archived_at else observation.window
 
 
-def _run_samplers(samplers: Sequence[Callable[[], VerificationSample]]) -> Samples:
+def _run_samplers(samplers: Sequence[Sampler]) -> Samples:
     try:
-        return [sampler() for sampler in samplers]
+        return [sample for sampler in samplers for sample in sampler()]
     finally:
         connections.close_all()  # this thread opens a database connection if a request is relayed by a runner
 

@@ -23,11 +23,11 @@ class Migration(migrations.Migration):
         migrations.AddField("proberound", "live_since", models.DateTimeField(null=True)),
         migrations.AddField("releaseobservation", "attempt", counter()),
         migrations.AddField("releaseobservation", "extension_seconds", counter()),
-        migrations.AddField("releaseobservation", "prior_traffic", empty_object()),
         migrations.AddField("verificationsample", "path", path()),
         migrations.AddField("verificationsample", "page", path()),
         migrations.AddField("verificationsample", "unavailable", counter()),
         migrations.AddField("verificationsample", "delay_seconds", counter()),
         migrations.AddField("verificationsample", "requests_per_minute", models.FloatField(null=True)),
+        migrations.AddField("verificationsample", "probes_per_minute", models.FloatField(default=0, db_default=0)),
         migrations.AddField("verificationsample", "processes", empty_object()),
     ]

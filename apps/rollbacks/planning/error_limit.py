@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.deployments.models import Environment
+from apps.health.metrics import ERROR_RATE_CHECK, METRIC_ROLES
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Check, CheckStep, Definition, HumanStep, Stage, Step
 from apps.rollbacks.planning.production_reach import list_changing_steps
@@ -16,7 +17,6 @@ CHECK_TIMEOUT_SECONDS = 120  # new instances start slowly and may fail at first
 MIN_HOLD_SECONDS = 10  # one round of requests may miss rare failures
 MONITORING_MINUTES = 15
 METRIC_WINDOW_MINUTES = 5
-ERROR_RATE_CHECK, METRIC_ROLES = "error_rate", ("metrics", "errors")
 
 
 def add_error_rate_checks(definition: Definition, environment: Environment) -> Definition:

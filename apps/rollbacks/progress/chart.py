@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -103,8 +103,6 @@ def build_chart(
     threshold = environment.error_limit_percent
     points = get_error_rate_series(environment, chart_start, chart_end)
     metrics = get_readings(environment, released_at, as_of)
-    if released_at is None:  # without a release time, there is no baseline from before the release
-        metrics = replace(metrics, baseline_error_percent=None, baseline_max_latency_ms=None)
     if metrics.at and _ends_at(points, metrics.at):
         # The series is downsampled, but its last point must show the exact latest measurement.
         points[-1] = (metrics.at, metrics.error_percent)

@@ -29,7 +29,8 @@ class SiteHandler(BaseHTTPRequestHandler):
             self.send_header("Location", site.redirects[self.path])
         else:
             self.send_response(status)
-        self.send_header("X-Version", site.version)
+        for name, value in {"X-Version": site.version, **site.extra_headers}.items():
+            self.send_header(name, value)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -47,6 +48,8 @@ class Site(ThreadingHTTPServer):
         self.next_statuses = []
         self.redirects = {}
         self.latency_seconds = 0.005
+        self.latency_seconds_by_path = {}
+        self.extra_headers = {}
         self.lock = threading.Lock()
         self.version = ""
         self.request_count = 0
@@ -98,7 +101,12 @@ def site(monkeypatch):
     monkeypatch.setattr(sampling, "MAX_SAMPLE_SECONDS", math.inf)
     fetch = http.fetch
     with Site() as server:
-        monkeypatch.setattr(http, "fetch", lambda *args: replace(fetch(*args), seconds=server.latency_seconds))
+
+        def fetch_with_set_latency(url, *args):
+            seconds = server.latency_seconds_by_path.get(url.removeprefix(server.url), server.latency_seconds)
+            return replace(fetch(url, *args), seconds=seconds)
+
+        monkeypatch.setattr(http, "fetch", fetch_with_set_latency)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()

@@ -8,9 +8,8 @@ from django.utils import timezone
 from django.utils.html import escape
 
 from apps.deployments import lifecycle
-from apps.health import sampling
+from apps.health import metrics
 from apps.health.models import VerificationSample
-from apps.health.window import Window
 from apps.providers import registry
 from rollback_portal.sdk.contract import CheckResult
 from tests.accounts.conftest import sign_in
@@ -48,9 +47,9 @@ def readings(team, provider_simulators, monkeypatch):
 def test_adapter_gives_a_sample_with_requests_and_latency(team, provider_simulators, provider):
     connect(team, provider_simulators, provider)
     now = timezone.now()
-    (source,) = sampling.load_metric_sources(team.environment)
+    (source,) = metrics.load_metric_sources(team.environment)
 
-    sample = sampling.sample_metrics(source, Window(now - timedelta(minutes=15), now + timedelta(minutes=15)), now)
+    sample = metrics.sample_metrics(source, 2, now, not_before=now - timedelta(minutes=15))
 
     assert (sample.problem, sample.detail) == ("", "")
     assert sample.requests > 0
@@ -98,7 +97,7 @@ def test_connection_alone_verifies_a_release(team, readings, minutes):
     verdict = team.run(team.deploy("v1"))
 
     assert verdict.state == "verified"
-    assert f"{minutes} of {minutes},000 requests failed" in verdict.reason
+    assert verdict.coverage == "live traffic only"
 
 
 def test_errors_in_real_traffic_fail_a_release_whose_url_is_healthy(team, readings):
@@ -142,4 +141,45 @@ def test_value_that_reaches_back_before_the_window_is_not_used(team, readings):
     team.configure(public_url="")
     readings.update({name: replace(result, window_seconds=3600) for name, result in HEALTHY.items()})
 
-    assert team.run(team.deploy("v1")).state == "inconclusive"
+    assert team.run(team.deploy("v1"), 1500, step=120).state == "inconclusive"
+
+
+def test_traffic_that_stops_with_the_release_fails_it_although_the_url_is_healthy(team, readings):
+    release = team.deploy("v1")
+    team.run(release, 10, step=5)  # reads the traffic before the window
+    readings.update(error_rate=CheckResult(None, "", requests=0), latency_p95=NO_DATA)
+
+    verdict = team.run(release)
+
+    assert verdict.state == "failed"
+    assert "Traffic stopped with the release: 0 requests a minute" in verdict.reason
+
+
+def test_verdict_waits_for_a_source_that_lags(team, readings, monkeypatch):
+    def run_check(provider, config, call):
+        return replace(readings[call.action], as_of=team.now - timedelta(seconds=60), delay_seconds=60)
+
+    monkeypatch.setattr(type(registry.get_provider("sentry")), "run_check", run_check)
+    release = team.deploy("v1")
+    assert team.run(release, 150).reason == "Waiting for the last metrics."
+    readings["error_rate"] = CheckResult(True, "", value=30, samples=1000)
+
+    assert team.run(release, 60).state == "failed"
+
+
+def test_sampled_source_is_judged_by_the_requests_that_it_observed(team, readings):
+    readings["error_rate"] = CheckResult(True, "", value=100 / 52, samples=52, requests=520, failures=10)
+    (source,) = metrics.load_metric_sources(team.environment)
+
+    sample = metrics.sample_metrics(source, 1, team.now)
+
+    assert (sample.requests, sample.failures, sample.requests_per_minute) == (52, 1, 520)
+
+
+def test_source_that_lost_data_prevents_a_pass(team, readings):
+    readings["error_events"] = CheckResult(None, "", value=0, incomplete_reason="50,000 events were dropped.")
+
+    verdict = team.run(team.deploy("v1"))
+
+    assert verdict.state == "inconclusive"
+    assert "It lost data" in verdict.reason

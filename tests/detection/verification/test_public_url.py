@@ -6,7 +6,7 @@ import pytest
 
 from apps.deployments import lifecycle
 from apps.detection import failed_verifications
-from apps.health.baseline import MAX_SAMPLES_PER_SOURCE
+from apps.health.baseline import MAX_SAMPLES_PER_SERIES
 from apps.health.models import VerificationSample
 from tests.detection.support.public_url import get_observation, record_probe_hour
 
@@ -69,7 +69,7 @@ def test_errors_during_the_switch_are_not_counted(team):
     team.run(release, 45)
     team.site.status = 200
 
-    assert team.run(release, 780, step=60).state == "verified"
+    assert team.run(release, 780, step=30).state == "verified"
 
 
 def test_much_slower_release_fails_against_the_probe_history(team):
@@ -82,7 +82,7 @@ def test_much_slower_release_fails_against_the_probe_history(team):
 
     assert verdict.state == "failed"
     assert "(5 ms with v1)" in verdict.reason
-    assert get_observation(release).samples.filter(is_baseline=True).count() == MAX_SAMPLES_PER_SOURCE
+    assert get_observation(release).samples.filter(is_baseline=True).count() == MAX_SAMPLES_PER_SERIES
 
 
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
@@ -127,8 +127,8 @@ def test_redirect_on_the_same_host_is_judged_by_the_page_that_it_leads_to(team, 
     assert details == ({"/ redirected to /login, which returned 500"} if status == 500 else set())
 
 
-@pytest.mark.parametrize("location", ["http://localhost:{port}/sso", "//localhost:{port}/sso", "/", "http://[", ""])
-def test_redirect_to_another_host_or_to_no_page_is_no_evidence(team, location):
+@pytest.mark.parametrize("location", ["http://localhost:{port}/sso", "//localhost:{port}/sso"])
+def test_redirect_to_another_host_is_no_evidence(team, location):
     team.site.redirects = {"/": location.format(port=team.site.server_port)}
 
     verdict = team.run(team.deploy("v1"))
@@ -136,6 +136,104 @@ def test_redirect_to_another_host_or_to_no_page_is_no_evidence(team, location):
     assert verdict.state == "inconclusive"
     assert "/ returned 302" in verdict.reason
     assert "Use the final address as the public URL" in verdict.reason
+
+
+@pytest.mark.parametrize("location", ["/", "http://["])
+def test_redirect_that_leads_nowhere_fails(team, location):
+    team.deploy("v1")
+    record_probe_hour(team)
+    team.site.redirects = {"/": location}
+
+    assert team.run(team.deploy("v2"), 60).state == "failed"
+
+
+def test_latency_includes_the_page_behind_a_redirect(team):
+    team.site.redirects = {"/": "/login"}
+    assert team.run(team.deploy("v1")).coverage == "home page only"
+    team.site.latency_seconds_by_path = {"/login": 1.5}
+
+    verdict = team.run(team.deploy("v2"))
+
+    assert verdict.state == "failed"
+    assert "Median latency was 1,505 ms" in verdict.reason
+
+
+def test_release_that_was_never_judged_is_neither_the_baseline_nor_a_target(team):
+    assert team.run(team.deploy("v1")).state == "verified"
+    team.site.latency_seconds = 1
+    unjudged = team.deploy("v2")
+    team.run(unjudged, 60)
+    release = team.deploy("v3")
+
+    assert team.run(release).state == "failed"
+    assert get_observation(release).baseline_version == "v1"
+    unjudged.refresh_from_db()
+    assert unjudged.verification_state == "inconclusive"
+    assert unjudged.adverse_evidence_at
+
+
+@pytest.mark.parametrize(("is_static", "state"), [(False, "inconclusive"), (True, "verified")])
+def test_cached_page_counts_only_for_a_static_site(team, is_static, state):
+    team.configure(probe={"static": is_static})
+    team.site.extra_headers = {"X-Vercel-Cache": "HIT"}
+
+    verdict = team.run(team.deploy("v1"))
+
+    assert verdict.state == state
+    assert ("from a cache" in verdict.reason) is not is_static
+
+
+def test_challenge_after_a_healthy_baseline_is_no_outage(team):
+    team.deploy("v1")
+    record_probe_hour(team)
+    team.site.status, team.site.extra_headers = 403, {"CF-Mitigated": "challenge"}
+
+    verdict = team.run(team.deploy("v2"))
+
+    assert verdict.state == "inconclusive"
+    assert "bot challenge" in verdict.reason
+
+
+def test_window_starts_after_the_warm_up(team):
+    team.configure(probe={"warm_up_seconds": 120})
+    team.site.status = 503
+    release = team.deploy("v1")
+    assert team.run(release, 120, step=30).state == "pending"
+    assert team.site.request_count == 0
+    team.site.status = 200
+
+    assert team.run(release).state == "verified"
+
+
+def test_window_with_too_few_requests_is_extended_up_to_a_limit(team):
+    release = team.deploy("v1")
+    verdict = team.run(release, 150, step=30)
+    assert (verdict.state, team.site.request_count) == ("pending", 48)
+    assert verdict.reason == "Observing for 1m longer, because 2m gave no verdict."
+
+    assert team.run(release, 60, step=30).state == "verified"
+
+
+@pytest.mark.parametrize(("status", "state"), [(429, "verified"), (500, "failed")])
+def test_later_attempt_replaces_a_pass_only_with_evidence(team, status, state):
+    release = team.deploy("v1")
+    team.run(release)
+    type(release).objects.filter(pk=release.pk).update(verification_state="pending", verification_attempt=9)
+    team.site.status = status
+
+    assert team.run(release).state == state
+    assert release.passed_verification is (state == "verified")
+
+
+def test_worker_that_keeps_restarting_fails_a_release_whose_url_is_healthy(team):
+    release = team.deploy("v1")
+    for count in range(6):
+        processes = {"worker-1": {"restarts": count, "is_crashing": False}}
+        team.configure(host_report={"at": team.now.isoformat(), "processes": processes})
+        verdict = team.run(release, 15)
+
+    assert verdict.state == "failed"
+    assert "Host: worker-1 keeps crashing or restarting" in verdict.reason
 
 
 def test_rate_limit_slows_the_sampling_and_is_no_failure(team):

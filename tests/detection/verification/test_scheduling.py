@@ -87,7 +87,7 @@ def test_error_in_one_environment_does_not_stop_another(team, monkeypatch, caplo
     other_release = other_team.deploy("v1")
 
     assert team.run(team.deploy("v1"), 180).state == "verified"
-    assert team.run(other_release, 0).state == "inconclusive"
+    assert team.run(other_release, 60).state == "inconclusive"
     assert {record.name for record in caplog.records if record.exc_info} == {"apps.core.task_isolation"}
 
 

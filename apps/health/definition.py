@@ -1,0 +1,47 @@
+"""What is requested to judge an environment. The settings themselves are `Environment.monitoring`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from urllib.parse import urljoin
+
+from apps.deployments.models import Environment
+
+HOME_PATH = "/"
+MAX_REQUESTS_PER_ROUND = 30
+
+
+def build_url(environment: Environment, check: Mapping[str, object]) -> str:
+    """Return the absolute URL of a `url` or `path`, or an empty string if the environment has no public URL."""
+    if url := str(check.get("url") or ""):
+        return url
+    if not environment.public_url:
+        return ""
+    base_url = environment.public_url.rstrip("/") + "/"
+    path = str(check.get("path") or HOME_PATH)
+    return urljoin(base_url, path.lstrip("/"))  # relative, to keep any path of the base URL
+
+
+def get_version_path(environment: Environment) -> str:
+    """Return the path of the version endpoint, or "" if there is none."""
+    return str(environment.serving.get("path") or HOME_PATH) if environment.serving else ""
+
+
+def list_paths(environment: Environment) -> list[str]:
+    """Return the configured paths, or else the version endpoint's, or else the home page's."""
+    return list(dict.fromkeys(environment.monitoring.paths)) or [get_version_path(environment) or HOME_PATH]
+
+
+def list_round_paths(environment: Environment, min_count: int = 1) -> list[str]:
+    """Return a path for each request of one round, repeated as configured or as needed to reach `min_count`."""
+    paths = list_paths(environment)
+    repeat_count = max(environment.monitoring.requests_per_path, math.ceil(min_count / len(paths)))
+    return (paths * min(repeat_count, MAX_REQUESTS_PER_ROUND))[:MAX_REQUESTS_PER_ROUND]
+
+
+def get_warm_up_end(environment: Environment) -> datetime | None:
+    """Return until when the live release may still be starting, or None if the environment has no warm-up."""
+    seconds = environment.monitoring.warm_up_seconds
+    return environment.live_since + timedelta(seconds=seconds) if environment.live_since and seconds else None

@@ -1,0 +1,198 @@
+"""The decision rules, on prepared samples. Times are seconds into a ten-minute window."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from apps.detection.verification.decision import Evidence, decide, decide_after_replacement, is_awaiting_data
+from apps.health.models import VerificationSample
+from apps.health.series import count_errors
+from apps.health.window import Window
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+END = 600
+WINDOW = Window(START, START + timedelta(seconds=END))
+DOWN = {"failures": 3, "unavailable": 3, "latency_ms": None}
+
+
+def at(seconds):
+    return START + timedelta(seconds=seconds)
+
+
+def path(name="/", since=50, until=END, **fields):
+    fields = {"page": name, "requests": 3, "latency_ms": 30} | fields
+    return [VerificationSample(path=name, measured_at=at(time), **fields) for time in range(since, until + 1, 5)]
+
+
+def unusable_path(name, problem, since=50):
+    return path(name, since, page="", requests=0, latency_ms=None, problem=problem)
+
+
+def baseline(name="/"):
+    return path(name, -400, -5, is_baseline=True)
+
+
+def readings(rate=600, since=120, until=END, span=60, **fields):
+    fields = {"requests": round((rate or 0) * span / 60), "requests_per_minute": rate, "delay_seconds": 60} | fields
+    return [
+        VerificationSample(source="metrics", measured_at=at(time), span_seconds=span, **fields)
+        for time in range(since, until + 1, 60)
+    ]
+
+
+def prior(rate=600, sustained_rate=None, **fields):
+    recent = readings(rate, 0, 0, 120, problem="prior", **fields)
+    return recent + readings(rate if sustained_rate is None else sustained_rate, 0, 0, 900, problem="prior", **fields)
+
+
+def host(*restart_counts, is_crashing=False):
+    return [
+        VerificationSample(
+            source="host",
+            measured_at=at(60 + 20 * index),
+            processes={"worker-1": {"restarts": count, "is_crashing": is_crashing}},
+        )
+        for index, count in enumerate(restart_counts)
+    ]
+
+
+def build_evidence(*groups):
+    samples = sorted((sample for group in groups for sample in group), key=lambda sample: sample.measured_at)
+    return Evidence(WINDOW, samples, threshold_percent=1)
+
+
+def judge(*groups, now=END):
+    return decide(build_evidence(*groups), at(now))
+
+
+@pytest.mark.parametrize("fault", [{"latency_ms": 400}, {"failures": 1}])
+def test_healthy_paths_do_not_hide_a_faulty_one(fault):
+    healthy = [path(f"/{number}", requests=300) for number in range(4)]
+    verdict = judge(*healthy, baseline("/cart"), path("/cart", **fault))
+    assert verdict.state == "failed"
+    assert verdict.reason.startswith("Regression found after 10m. Path /cart:")
+
+
+@pytest.mark.parametrize(
+    ("groups", "coverage"),
+    [
+        ([path()], "home page only"),
+        ([path("/health")], "/health only"),
+        ([path("/", page="/login"), path("/orders", page="/login")], "home page only"),
+        ([path(), path("/a"), path("/b")], "3 paths"),
+        ([unusable_path("/", "cached"), path("/a"), path("/b"), readings()], "2 of 3 paths and live traffic"),
+        ([path(), readings(36, probes_per_minute=36)], "home page only"),
+        ([path(), readings(0)], "home page only"),
+        ([readings()], "live traffic only"),
+    ],
+)
+def test_pass_states_its_coverage(groups, coverage):
+    verdict = judge(*groups)
+    assert (verdict.state, verdict.coverage) == ("verified", coverage)
+
+
+@pytest.mark.parametrize(
+    "groups",
+    [
+        [readings(until=420), readings(None, since=480, problem="no_data")],
+        [path(), readings(until=420), readings(None, since=480, problem="no_data")],
+        [path(), readings(until=420), readings(0, since=480)],
+        [path(), readings(until=480)],
+        [path(), prior(8), readings(None, problem="no_data")],
+        [path(), readings(None, problem="source_error")],
+        [path(until=450), unusable_path("/", "no_data", since=455), readings()],
+        [baseline("/a"), unusable_path("/a", "no_data"), path()],
+        [baseline(), path(page="/maintenance")],
+        [path(), prior(None, error_events_per_minute=1), readings(None, error_events_per_minute=500)],
+    ],
+)
+def test_source_that_normally_has_data_must_show_a_normal_window_to_its_end(groups):
+    assert judge(*groups).state == "inconclusive"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "state"),
+    [
+        (prior(1200), readings(0), "failed"),
+        (prior(1200), readings(None, problem="no_data"), "failed"),
+        (prior(1200, probes_per_minute=6), readings(42, probes_per_minute=42), "failed"),
+        (prior(200, probes_per_minute=100), readings(100, probes_per_minute=100), "inconclusive"),
+        (prior(0, sustained_rate=900), readings(0), "inconclusive"),  # it stopped just before the portal knew
+        (prior(60, sustained_rate=8), readings(0), "verified"),  # one visitor left
+        (prior(150, probes_per_minute=150), readings(16, probes_per_minute=16), "verified"),
+        (prior(600), readings(300, probes_per_minute=42), "verified"),
+        (prior(42, probes_per_minute=6), readings(42, probes_per_minute=42), "verified"),  # probes are not counted
+        (prior(None), readings(None, problem="no_data"), "verified"),
+        (prior(2), readings(None, problem="no_data"), "verified"),
+    ],
+)
+def test_traffic_that_stops_is_told_apart_from_an_idle_service(before, after, state):
+    assert judge(path(), before, after).state == state
+
+
+def test_silence_fails_a_release_early_only_once_its_metrics_had_time_to_appear():
+    groups = prior(1200), readings(None, problem="no_data")
+    assert [judge(*groups, now=time).state for time in (240, 420)] == ["pending", "failed"]
+
+
+def test_overlapping_readings_count_each_request_once():
+    assert count_errors(readings(100, since=180, until=360, span=180, failures=30)).requests == 600
+
+
+@pytest.mark.parametrize(("now", "is_awaiting"), [(END, True), (END + 79, True), (END + 80, False)])
+def test_late_data_is_awaited_for_the_delay_that_the_source_states(now, is_awaiting):
+    assert is_awaiting_data(build_evidence(readings(until=540)), at(now)) is is_awaiting
+    assert not is_awaiting_data(build_evidence(readings()), at(now))
+
+
+def test_twelve_requests_do_not_verify_a_release():
+    verdict = judge(readings(1.4))
+    assert (verdict.state, verdict.may_resolve, verdict.looks_faulty) == ("inconclusive", True, False)
+
+
+def test_slow_start_is_ignored_but_a_release_that_stays_down_fails():
+    assert judge(path(until=85, **DOWN), now=85).state == "pending"
+    proxy_errors = readings(until=120, failures=400) + readings(since=180)
+    assert judge(path(until=85, **DOWN), path(since=90), proxy_errors).state == "verified"
+    assert judge(path(until=95, **DOWN), now=95).state == "failed"
+
+
+def test_one_brief_restart_never_fails_a_release_but_a_second_does():
+    restart = path(until=195), path(since=200, until=225, **DOWN)
+    proxy_errors = readings(until=180) + readings(since=240, until=240, failures=300) + readings(since=300)
+    verdict = judge(*restart, path(since=230), proxy_errors)
+    assert (verdict.state, verdict.looks_faulty, verdict.may_resolve) == ("inconclusive", False, True)
+    assert (
+        judge(*restart, path(since=230, until=395), path(since=400, until=425, **DOWN), path(since=430)).state
+        == "failed"
+    )
+
+
+def test_outage_during_the_switch_is_no_evidence_against_the_replaced_release():
+    def looks_faulty(**fields):
+        evidence = build_evidence(path(until=195), path(since=200, until=210, **fields))
+        return decide_after_replacement(evidence, at(215)).looks_faulty
+
+    assert not looks_faulty(**DOWN)
+    assert looks_faulty(failures=3)
+
+
+@pytest.mark.parametrize(
+    ("reports", "state"),
+    [
+        (host(5, 5, 5, 5), "verified"),
+        (host(0, 1, 1, 1), "verified"),
+        (host(0, 1, 1, 2), "inconclusive"),
+        (host(0, 1, 2, 3), "failed"),
+        (host(0, 0, 0, is_crashing=True), "failed"),
+        ([*host(0), VerificationSample(source="host", measured_at=at(END), problem="no_data")], "inconclusive"),
+    ],
+)
+def test_host_can_fail_a_release_but_not_pass_it(reports, state):
+    assert judge(path(), reports).state == state
+    assert judge(reports).state != "verified"
+
+
+def test_latency_from_before_redirects_were_timed_is_no_baseline_for_a_redirecting_path():
+    assert judge(baseline(""), path(page="/login", latency_ms=200)).state == "verified"
+    assert judge(baseline(""), path(latency_ms=200)).state == "failed"
