@@ -6,7 +6,7 @@ Weak evidence never replaces strong evidence: a release that was never judged is
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -49,32 +49,46 @@ def find_previous_period(period: LivePeriod) -> LivePeriod | None:
 
 
 def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
-    """Return the samples to compare a new release with, from the first of these that has any.
+    """Return the samples to compare a release with, from the first of these that has any.
 
-    1. The previous release, if it is known good and was not failing when it was replaced.
-    2. The last verified release.
-    3. The previous release, if nothing is known against it.
+    1. The release's own earlier observation, if it is known good and is being observed again.
+    2. The previous release, if it is known good and was not failing when it was replaced.
+    3. The last verified release.
+    4. The previous release, if nothing is known against it.
     """
+    environment = period.environment
+    loader = _SampleLoader(environment, find_last_change(environment, [PUBLIC_URL_SOURCE], now), now)
     previous = find_previous_period(period)
-    if previous is None:
-        return Baseline()
-    changed_at = find_last_change(period.environment, [PUBLIC_URL_SOURCE], now)
-    loader = _SampleLoader(period.environment, changed_at, now)
-    final_samples = loader.load_rounds(previous, until=_get_replacement_start(period))
-    was_failing = _was_failing(previous.deployment, final_samples, period.environment.error_limit_percent)
-    is_usable = not was_failing and not is_faulty(previous.deployment)
+    was_failing = None
+    if previous:
+        final_samples = loader.load_rounds(previous, until=_get_replacement_start(period))
+        was_failing = _was_failing(previous.deployment, final_samples, environment.error_limit_percent)
+    usable_previous = previous if previous and not was_failing and not is_faulty(previous.deployment) else None
 
-    last_verified = _find_last_verified(loader.observations, other_than=period.deployment)
-    candidates = [previous] if is_usable else []
-    if last_verified:
-        candidates.insert(1 if is_usable and is_known_good(previous.deployment) else 0, last_verified.live_period)
-    for candidate in candidates:
-        # Unless it has just been replaced in good health, a release's last rounds may show what ended it.
-        until = rounds.get_rollout_start(period.deployment, period.started_at)
-        round_samples = loader.load_rounds(candidate, until) if candidate == previous and is_usable else []
-        if samples := _prefer_rounds(loader.load_observed(candidate), round_samples):
-            return Baseline(_copy_as_baseline(samples), candidate.deployment.version, was_failing)
+    for candidate in _iter_candidates(period, usable_previous, loader.observations):
+        samples = loader.load_observed(candidate)
+        if candidate == usable_previous:  # the last rounds of any other release may show why it was replaced
+            rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
+            samples = _prefer_rounds(samples, loader.load_rounds(candidate, rollout_start))
+        if samples:
+            name = "its earlier attempt" if candidate.deployment == period.deployment else candidate.deployment.version
+            return Baseline(_copy_as_baseline(samples), name, was_failing)
     return Baseline(previous_was_failing=was_failing)
+
+
+def _iter_candidates(
+    period: LivePeriod, previous: LivePeriod | None, observations: QuerySet[ReleaseObservation]
+) -> Iterator[LivePeriod]:
+    own = observations.filter(live_period__deployment=period.deployment).exclude(finished_at=None)
+    own_observation = own.filter(state=VerificationState.VERIFIED).first() or own.first()
+    if own_observation and is_known_good(period.deployment):
+        yield own_observation.live_period
+    if previous and is_known_good(previous.deployment):
+        yield previous
+    if last_verified := _find_last_verified(observations, other_than=period.deployment):
+        yield last_verified.live_period
+    if previous:
+        yield previous
 
 
 def load_live_baseline(environment: Environment, role: str) -> Baseline:
@@ -101,7 +115,7 @@ def is_faulty(deployment: Deployment) -> bool:
 def follows_failed_release(period: LivePeriod) -> bool:
     """Return True if the release is newer than a predecessor that failed verification."""
     previous = find_previous_period(period)
-    if previous is None or previous.deployment.verification_state != VerificationState.FAILED:
+    if previous is None or not previous.deployment.has_failed_verification:
         return False
     return previous.deployment.deployed_at <= period.deployment.deployed_at
 
@@ -130,6 +144,7 @@ class _SampleLoader:
 
     @property
     def observations(self) -> QuerySet[ReleaseObservation]:
+        """The environment's recent observations, newest first."""
         recent = ReleaseObservation.objects.filter(started_at__gte=self.now - MAX_OBSERVATION_AGE)
         return recent.filter(live_period__environment=self.environment).order_by("-started_at")
 
@@ -138,7 +153,7 @@ class _SampleLoader:
 
     def load_observed(self, period: LivePeriod) -> list[VerificationSample]:
         """Return the healthy series of the period's last verified observation, or else of its last attempt."""
-        attempts = self.observations.filter(live_period=period)
+        attempts = self.observations.filter(live_period=period).exclude(finished_at=None, live_period__ended_at=None)
         observation = attempts.filter(state=VerificationState.VERIFIED).first() or attempts.first()
         if observation is None:
             return []
@@ -200,8 +215,7 @@ def _prefer_rounds(
 
 def _was_failing(deployment: Deployment, round_samples: list[VerificationSample], threshold: float) -> bool | None:
     """Return whether the release failed verification or exceeded the error threshold, or None if that is unknown."""
-    has_failed_verification = deployment.verification_state == VerificationState.FAILED
-    if has_failed_verification and is_faulty(deployment):  # the failure has not been overruled since
+    if deployment.has_failed_verification and is_faulty(deployment):  # the failure has not been overruled since
         return True
     if not round_samples:
         return None

@@ -116,9 +116,9 @@ def decide(evidence: Evidence, now: datetime) -> Verdict:
     if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
         reason = "An incident was open during the window. Resolve it to observe the release again."
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-    return Verdict(
-        VerificationState.VERIFIED, f"No regression found in {elapsed}. {details}", _describe_coverage(assessments)
-    )
+    coverage = _describe_coverage(assessments)
+    scope = f" Coverage: {coverage}." if coverage else ""
+    return Verdict(VerificationState.VERIFIED, f"No regression found in {elapsed}.{scope} {details}", coverage)
 
 
 def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:

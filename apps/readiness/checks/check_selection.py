@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
-from apps.health.http import build_url
+from apps.health.definition import build_url
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, HumanStep, Step
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
