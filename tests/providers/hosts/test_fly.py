@@ -126,6 +126,14 @@ def test_one_unhealthy_machine_prevents_verification(driver: HostDriver, fields:
     assert FLY.observe(driver.access, driver.build_call("promote", BAD_VERSION)).state is ObservedState.OTHER
 
 
+def test_restarts_come_from_the_latest_exit_event(driver: HostDriver) -> None:
+    exits = [{"type": "exit", "request": {"exit_event": {"exit_code": 1}, "restart_count": count}} for count in (3, 2)]
+    for state, events in (("started", [{"type": "start"}, *exits]), ("stopped", exits)):
+        driver.control("override_machine", id=RUNNING, fields={"state": state, "events": events})
+        (process,) = [process for process in FLY.live(driver.access).processes or () if not process.is_stable]
+        assert (RUNNING in process.name, process.restarts, process.is_crashing) == (True, 3, state == "stopped")
+
+
 def test_unreachable_machine_does_not_hold_up_the_others(
     driver: HostDriver, call: ActionCall, attempt_context: AttemptContext
 ) -> None:

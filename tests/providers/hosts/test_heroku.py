@@ -105,6 +105,7 @@ def test_dynos_decide_after_the_release_succeeded(
     simulators.advance(60)
     simulators.update_settings("heroku", dyno_state=dyno_state)
     assert HEROKU.verify(access, ROLLBACK_TO_V2, attempt_context).status is status
+    assert any(process.is_crashing for process in HEROKU.live(access).processes or ()) is (dyno_state == "crashed")
 
 
 def test_failed_release_phase_fails_verification_and_is_not_repeated(

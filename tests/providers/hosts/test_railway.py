@@ -94,6 +94,7 @@ def test_active_deployment_must_not_have_crashed(driver: HostDriver, status: str
     driver.configure(active_status=status)
     assert RAILWAY.live(driver.access).reference == driver.get_reference(BAD_VERSION)
     assert RAILWAY.observe(driver.access, driver.build_call("promote", BAD_VERSION)).state is seen
+    assert [process.is_crashing for process in RAILWAY.live(driver.access).processes or ()] == [status == "CRASHED"]
 
 
 def test_free_plan_limits_are_reported(driver: HostDriver) -> None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from rollback_portal.sdk.capabilities.hosting import ProcessStatus
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
@@ -119,6 +120,14 @@ class Machine:
         if self.payload["state"] == "stopped":
             return has_crashed
         return bool(self.payload["state"] == "failed")
+
+    @property
+    def process(self) -> ProcessStatus:
+        """Its restarts, as counted in its latest exit event, and whether it has failed."""
+        latest_exit = next((event for event in self.payload.get("events") or () if dig(event, "type") == "exit"), None)
+        restarts = int(dig(latest_exit, "request", "restart_count") or 0)
+        process_group = self.metadata.get("fly_process_group", "app")
+        return ProcessStatus(f"{process_group}/{self.id}", restarts, is_crashing=self.has_failed)
 
     @property
     def should_run(self) -> bool:

@@ -165,6 +165,7 @@ def _build_state(app: App, releases: Sequence[HostedDeployment], *, has_all_rele
         failures={release_by_machine_id[machine.id]: f"Machine {machine} is down." for machine in failed_machines},
         problem=_describe_problems(machines),
         is_complete=has_all_releases,
+        processes=tuple(machine.process for machine in machines if not machine.config.get("schedule")),
     )
 
 

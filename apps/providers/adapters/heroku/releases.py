@@ -10,7 +10,7 @@ from http import HTTPStatus
 
 from apps.providers.adapters.heroku.client import Json, fetch_range, get_app_path
 from apps.providers.adapters.heroku.preboot import find_handover
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -93,6 +93,7 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
     if handover:
         serving = {original_ids[handover.serving_id]: 100} if handover.serving_id else {}
     are_dynos_settled = all(_is_settled(dyno, current_id) for dyno in dynos)
+    live_dynos = [dyno for dyno in dynos if original_ids.get(dyno["release"]["id"]) in serving]
 
     return HostState(
         releases=_build_releases(access, releases, original_ids),
@@ -103,6 +104,7 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
         failures=failures,
         problem=_describe_problem(dynos),
         is_complete=response.status != HTTPStatus.PARTIAL_CONTENT,
+        processes=tuple(ProcessStatus(dyno["name"], is_crashing=dyno["state"] == "crashed") for dyno in live_dynos),
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from apps.providers.adapters.kubernetes import (
@@ -188,7 +189,10 @@ class Kubernetes(Provider):
 
     def live(self, access: ConnectionConfig) -> LiveRelease:
         """Return the live revision. Raises ProviderError."""
-        return _get_releases_module(access).live(access)
+        live = _get_releases_module(access).live(access)
+        if not live.problem and any(process.is_crashing for process in live.processes or ()):
+            return replace(live, problem="A container is crashing.")
+        return live
 
     def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
         """Return why new releases are blocked, or None. Raises ProviderError."""

@@ -10,7 +10,7 @@ from typing import Any
 from apps.providers.adapters.railway.client import run_query
 from apps.providers.adapters.railway.variables import Variables, fetch_variables
 from rollback_portal.sdk.api_client import require_timestamp
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -114,6 +114,7 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
         failures={desired_reference: "See the deployment's logs in Railway."} if has_failed else {},
         problem=_describe_problem(instance, newest_active) if newest_active else "",
         is_complete=not data["built"]["pageInfo"]["hasNextPage"],
+        processes=(ProcessStatus("service", is_crashing=any(node["status"] == "CRASHED" for node in active)),),
     )
 
 

@@ -138,6 +138,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             stuck_reason=state.failures.get(moving_to, ""),
             deployments=state.releases,
             problem=state.problem,
+            processes=state.processes if state.live else None,
         )
         pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Generic, TypeVar
 
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 
 ResourceT_co = TypeVar("ResourceT_co", covariant=True)
 
@@ -28,6 +28,7 @@ class HostState(Generic[ResourceT_co]):
     - `is_held`: new releases do not go live.
     - `is_complete`: the host has no older releases than these.
     - `team_settings`: settings that a switch overwrites and an undo restores. Stored in the plan, so no secrets.
+    - `processes`: those of the `live` release, if the host lists them. See `LiveRelease`.
     """
 
     releases: tuple[HostedDeployment, ...]
@@ -40,6 +41,7 @@ class HostState(Generic[ResourceT_co]):
     is_held: bool = False
     is_complete: bool = False
     team_settings: Mapping[str, str] = field(default_factory=dict)
+    processes: tuple[ProcessStatus, ...] | None = None
 
     @property
     def shares(self) -> dict[str, float]:
