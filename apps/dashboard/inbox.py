@@ -196,7 +196,8 @@ def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator
         is_undeclared = health.breaches and environment.pk not in overview.affected_ids
         if is_undeclared and _has_permission(person, DECLARE, environment):
             url = reverse("incidents:new", query={"environment": str(environment.pk)})
-            yield Task("urgent", f"{environment} is unhealthy", health.text, url, "Declare incident")
+            detail = row.health.text if row.health else ""  # it can name internal processes
+            yield Task("urgent", f"{environment} is unhealthy", detail, url, "Declare incident")
 
 
 def _iter_bad_releases(overview: Overview, person: Person) -> Iterator[Task]:

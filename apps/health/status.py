@@ -15,9 +15,11 @@ from django.utils import timezone
 
 from apps.core.hooks import HookList
 from apps.deployments.models import Environment
+from apps.deployments.production.live_status import list_crashing_processes
 from apps.health import readings
 
 ERROR_RATE = "error_rate"
+MAX_NAMED_PROCESSES = 3
 
 
 @dataclass(frozen=True)
@@ -119,7 +121,7 @@ def get_health_by_environment(environments: Collection[Environment], now: dateti
     if not environments:
         return {}
     measurements: dict[UUID, list[Measurement]] = defaultdict(list)
-    for source in (_iter_synthetic_measurements, *_sources):
+    for source in (_iter_synthetic_measurements, *_sources, _iter_crash_measurements):
         for environment_id, measurement in source(environments, now or timezone.now()):
             measurements[environment_id].append(measurement)
     return {environment.pk: Health(tuple(measurements[environment.pk])) for environment in environments}
@@ -141,6 +143,23 @@ def _iter_synthetic_measurements(
         is_stale = readings.is_stale(environment, errors.measured_at, now)
         measurement = Measurement(errors.percent, threshold, text, errors.measured_at, is_stale, ERROR_RATE, summary)
         yield environment.pk, measurement
+
+
+def _iter_crash_measurements(
+    environments: Collection[Environment], now: datetime
+) -> Iterator[tuple[UUID, Measurement]]:
+    """Yield a breach for each environment with a crashing process. Running processes alone do not prove health."""
+    loaded = [environment for environment in environments if "host_report" not in environment.get_deferred_fields()]
+    # Long lists defer the report because it is large, so load only those that list a process.
+    deferred_ids = {environment.pk for environment in environments} - {environment.pk for environment in loaded}
+    reporting = Environment.objects.filter(pk__in=deferred_ids, host_report__has_key="processes")
+    unstable = reporting.exclude(host_report__processes={})
+    for environment in (*loaded, *unstable.only("host_report", "live_since")):
+        if names := list_crashing_processes(environment, now):
+            subject = ", ".join(names) if len(names) <= MAX_NAMED_PROCESSES else f"{len(names)} processes"
+            text = f"{subject} {'is' if len(names) == 1 else 'are'} crashing"
+            reported_at = datetime.fromisoformat(environment.host_report["at"])
+            yield environment.pk, Measurement(value=len(names), threshold=0, text=text, at=reported_at)
 
 
 def get_health(environment: Environment, now: datetime | None = None) -> Health:

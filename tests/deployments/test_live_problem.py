@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
@@ -10,10 +11,14 @@ from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.api.schemas import LiveRelease
+from apps.deployments.models import Environment
 from apps.deployments.production.host import HostReport
 from apps.deployments.production.live_release import SOURCE_RUN, set_live
 from apps.deployments.production.live_sync import apply_host_report, is_report_unchanged
 from apps.deployments.targets import hosted_releases
+from apps.health.status import get_health
+from apps.incidents.environment_status import get_overall_health
+from apps.incidents.models import Incident
 from apps.providers.registry import get_provider
 from apps.timeline.models import Event
 from rollback_portal.sdk.shared import runner_jobs
@@ -75,6 +80,23 @@ def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatc
         assert environment.host_report["processes"] == ({"worker-1": worker} if restarts else {})
         assert is_report_unchanged(environment, report)
     assert Event.objects.count() == event_count
+
+
+def test_crashing_process_is_unhealthy_while_the_report_is_current(
+    scenario: Scenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    worker = {"name": "worker-1", "restarts": 4, "is_crashing": True}
+    report = build_report(monkeypatch, scenario.bad.reference, "", processes=[worker])
+    environment = apply_host_report(scenario.environment, report)
+    assert get_health(environment).text == "worker-1 is crashing"
+    assert get_overall_health(Incident.objects.get()).state == "broken"
+    assert get_health(Environment.objects.defer("host_report").get(pk=environment.pk)).state == "broken"
+    assert get_health(environment, timezone.now() + timedelta(minutes=3)).state == "unmeasured"
+    set_live(environment, scenario.good, since=timezone.now(), source=SOURCE_RUN)
+    assert get_health(environment).state == "unmeasured"
+
+    report = build_report(monkeypatch, scenario.good.reference, "", processes=[worker | {"is_crashing": False}])
+    assert get_health(apply_host_report(environment, report)).state == "unmeasured"
 
 
 def test_faulty_release_is_not_imported_as_good(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from django.utils.dateparse import parse_datetime
 from apps.core.clock import is_recent
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION, SOURCE_RUN
-from apps.deployments.production.live_sync import get_poll_delay, matches_version
+from apps.deployments.production.live_sync import MAX_HOST_REPORT_AGE, get_poll_delay, matches_version
 
 MAX_CURRENT_AGE = timedelta(seconds=30)  # an older observation is shown as stale
 MAX_URL_REPORT_AGE = timedelta(minutes=1)  # an older report from the public URL no longer contradicts the live release
@@ -49,6 +49,18 @@ def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
     if environment.live_source == SOURCE_REGISTRATION:  # CI registering a release does not prove that it is live
         return False
     return is_recent(environment.live_seen_at, now, max_age)
+
+
+def list_crashing_processes(environment: Environment, now: datetime) -> list[str]:
+    """Return the names of the live release's crashing processes, if the hosting provider reported them recently."""
+    report = environment.host_report
+    names = sorted(name for name, process in report.get("processes", {}).items() if process["is_crashing"])
+    if not names:
+        return []
+    reported_at = datetime.fromisoformat(report["at"])
+    predates_release = environment.live_since is not None and reported_at < environment.live_since
+    is_fresh = is_recent(reported_at, now, MAX_HOST_REPORT_AGE + get_poll_delay(report))
+    return names if is_fresh and not predates_release else []
 
 
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:

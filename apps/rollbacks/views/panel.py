@@ -22,6 +22,7 @@ from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import read_submitted_vote
+from apps.deployments.production.live_status import list_crashing_processes
 from apps.health.readings import Readings, get_readings
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve
@@ -165,14 +166,17 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     if rollback.incident.resolved_at or rollback.is_unattended_drill:
         return {}
     has_failed_checks = any(stage["state"] == StageState.FAILED for stage in status["stages"])
-    is_healthy = status["error_percent"] is not None and not status["is_failing"] and not has_failed_checks
+    is_crashing = bool(list_crashing_processes(rollback.environment, timezone.now()))
+    is_failing = status["is_failing"] or is_crashing
+    is_healthy = status["error_percent"] is not None and not is_failing and not has_failed_checks
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
     can_open_incident = bool(status["incident_url"])
     return {
         "needs_verification": not is_healthy,
+        "is_crashing": is_crashing,
         "is_healthy_on_target": is_healthy and is_target_live,
         "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
-        "can_resolve": can_open_incident and not status["is_failing"] and may_resolve(person, rollback.incident),
+        "can_resolve": can_open_incident and not is_failing and may_resolve(person, rollback.incident),
     }
 
 
