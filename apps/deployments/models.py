@@ -414,7 +414,7 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     def has_failed_verification(self) -> bool:
         """Whether it failed, and no later attempt has passed. Mirrors `HAS_FAILED_VERIFICATION`."""
         if self.verification_state == VerificationState.PENDING:
-            return self.failed_previous_attempt
+            return self.failed_previous_attempt and not self.passed_verification
         return self.verification_state == VerificationState.FAILED
 
     @property

@@ -27,7 +27,7 @@ HAS_PASSED_VERIFICATION = Q(verification_state=VerificationState.VERIFIED) | Q(
     passed_verification=True, verification_state__in=[VerificationState.PENDING, VerificationState.INCONCLUSIVE]
 )
 HAS_FAILED_VERIFICATION = Q(verification_state=VerificationState.FAILED) | Q(
-    failed_previous_attempt=True, verification_state=VerificationState.PENDING
+    failed_previous_attempt=True, passed_verification=False, verification_state=VerificationState.PENDING
 )
 
 
