@@ -138,6 +138,7 @@ nav:
       - reference/events.md
       - reference/releases.md
       - reference/readiness.md
+      - reference/health.md
       - reference/rollback-targets.md
       - reference/schema-changes.md
       - reference/code-changes.md

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from apps.detection.verification.findings import LIVE_TRAFFIC, Assessment, Finding, Status
 from apps.detection.verification.interruptions import Interruptions, is_affected
-from apps.detection.verification.traffic import Traffic, assess_traffic
+from apps.detection.verification.traffic import Traffic, assess_traffic, estimate_visitor_share
 from apps.health import statistics
 from apps.health.metrics import MAX_CLOCK_SKEW
 from apps.health.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
@@ -188,7 +188,19 @@ class Series:
                 return Finding(
                     Status.IN_DOUBT, f"{subject} is higher, but {cause} to be sure.", looks_faulty, is_untested
                 )
-        return self._find_moved_page()
+        return self._find_moved_page() if self.is_url else self._find_diluted_errors()
+
+    def _find_diluted_errors(self) -> Finding | None:
+        """Return a finding if the error rate is within the threshold only because of the portal's own requests."""
+        errors = count_errors(self._without_restart)
+        share = estimate_visitor_share(self.measurements, self.prior)
+        visitor_errors = ErrorCounts(max(round(share * errors.requests), errors.failures), errors.failures)
+        if not statistics.compare_errors(
+            visitor_errors, None, threshold_percent=self.threshold_percent
+        ).exceeds_threshold:
+            return None
+        explanation = f"Without the portal's own requests, that is about {visitor_errors.percent:.2g}%."
+        return Finding(Status.IN_DOUBT, explanation, looks_faulty=True)
 
     def _find_moved_page(self) -> Finding | None:
         """Return a finding if the path now ends at another page, such as one for maintenance or set-up."""
@@ -246,8 +258,9 @@ class Series:
 
     def _may_be_idle(self) -> bool:
         """Return True if a connection has so little traffic that a reading without data is to be expected."""
-        rate = Traffic.of([*self.prior, *self.measurements, *self.baseline]).rate
-        return 0 < rate * self.window.reading_minutes <= MAX_MISSED_REQUESTS
+        known = [*self.prior, *self.measurements, *self.baseline]
+        counts_requests = any(sample.requests_per_minute is not None for sample in known)
+        return counts_requests and Traffic.of(known).rate * self.window.reading_minutes <= MAX_MISSED_REQUESTS
 
     @property
     def _normally_has_data(self) -> bool:

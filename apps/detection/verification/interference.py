@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
@@ -55,12 +55,14 @@ def _has_traffic_split(environment: Environment) -> bool:
 
 
 def has_new_sources(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
-    """Return True if the public URL, the monitoring settings or a metric connection changed during the window."""
+    """Return True if the public URL, the monitoring settings or a metric connection changed since the warm-up began."""
     environment = observation.live_period.environment
     if observation.public_url != environment.public_url:
         return True
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], now)
-    return changed_at is not None and changed_at > window.start
+    warm_up_start = window.start - timedelta(seconds=environment.monitoring.warm_up_seconds)
+    is_warm_up_shortened = warm_up_start > now
+    return is_warm_up_shortened or (changed_at is not None and changed_at > warm_up_start)
 
 
 def has_resolved_incident(observation: ReleaseObservation, window: Window, now: datetime) -> bool:

@@ -85,6 +85,15 @@ def assess_traffic(
     return _assess_last_reading(readings, usual if is_steady else None)
 
 
+def estimate_visitor_share(readings: Sequence[VerificationSample], prior: Sequence[VerificationSample]) -> float:
+    """Return the fraction of the requests that did not come from the portal. It errs on the high side."""
+    observed = Traffic.of(readings)
+    counts_probes = observed.rate > (1 - PROBE_TOLERANCE) * observed.probes
+    if not counts_probes:
+        return 1
+    return min(max(observed.visitors, Traffic.of(prior).visitors, 0) / observed.rate, 1)
+
+
 def _assess_last_reading(readings: Sequence[VerificationSample], usual: Traffic | None) -> Finding | None:
     """Return a finding if the window ends in silence after steady traffic, whether before or within it."""
     busiest_first = sorted((Traffic.of([reading]) for reading in readings), reverse=True)

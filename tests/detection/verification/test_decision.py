@@ -123,6 +123,7 @@ def test_source_that_normally_has_data_must_show_a_normal_window_to_its_end(grou
         (prior(600), readings(300, probes_per_minute=42), "verified"),
         (prior(42, probes_per_minute=6), readings(42, probes_per_minute=42), "verified"),  # probes are not counted
         (prior(None), readings(None, problem="no_data"), "verified"),
+        (prior(0), readings(None, problem="no_data"), "verified"),
         (prior(2), readings(None, problem="no_data"), "verified"),
     ],
 )
@@ -133,6 +134,11 @@ def test_traffic_that_stops_is_told_apart_from_an_idle_service(before, after, st
 def test_silence_fails_a_release_early_only_once_its_metrics_had_time_to_appear():
     groups = prior(1200), readings(None, problem="no_data")
     assert [judge(*groups, now=time).state for time in (240, 420)] == ["pending", "failed"]
+
+
+@pytest.mark.parametrize(("probes", "state"), [(0, "verified"), (180, "inconclusive"), (400, "verified")])
+def test_probes_do_not_dilute_the_errors_of_a_few_visitors(probes, state):
+    assert judge(readings(200, failures=1, probes_per_minute=probes)).state == state
 
 
 def test_overlapping_readings_count_each_request_once():
