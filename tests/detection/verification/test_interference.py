@@ -249,15 +249,16 @@ def test_observation_restarts_after_the_clock_jumps_back(team):
     assert team.run(release).state == "verified"
 
 
-def test_verified_release_keeps_its_verdict_when_it_goes_live_again(team):
+def test_verified_release_that_goes_live_again_is_compared_with_its_own_pass(team):
     release = team.deploy("v1")
     team.run(release)
     team.deploy("v2")
+    team.site.latency_seconds = 1
 
     team.put_live_again(release)
 
-    assert team.run(release).state == "verified"
-    assert team.list_events(release) == ["release.verified"]
+    assert "(5 ms with its earlier attempt)" in team.run(release).reason
+    assert team.list_events(release) == ["release.verified", "release.verification_failed"]
 
 
 def test_verified_release_is_observed_again_after_a_rollback_for_an_incident(team):
