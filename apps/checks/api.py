@@ -43,8 +43,13 @@ class CheckRunResponse(rest_api.ResponseSchema):
     )
     unit: str
     window_seconds: float | None = Field(description="The actual time window that the value covers.")
-    samples: int | None
-    as_of: datetime | None
+    samples: int | None = Field(description="How many observations the value is based on, before extrapolation.")
+    as_of: datetime | None = Field(description="The end of the data that the value covers.")
+    requests: float | None = Field(description="Incoming requests in the window: 0 if idle, null if not measured.")
+    failures: float | None = Field(description="Requests that failed with a server error.")
+    resolution_seconds: float | None = Field(description="The time between the source's data points.")
+    delay_seconds: float | None = Field(description="The longest time that new data normally takes to appear.")
+    incomplete_reason: str = Field(description="Why data is known to be missing. Such a result cannot pass.")
 
     @classmethod
     def from_result(cls, result: CheckResult, unit: str) -> Self:
@@ -57,6 +62,11 @@ class CheckRunResponse(rest_api.ResponseSchema):
             window_seconds=result.window_seconds,
             samples=result.samples,
             as_of=result.as_of,
+            requests=result.requests,
+            failures=result.failures,
+            resolution_seconds=result.resolution_seconds,
+            delay_seconds=result.delay_seconds,
+            incomplete_reason=result.incomplete_reason,
         )
 
 

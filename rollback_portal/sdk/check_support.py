@@ -27,6 +27,7 @@ from rollback_portal.sdk.results import (
 logger = logging.getLogger(__name__)
 
 EXPIRY_WARNING_PERIOD = timedelta(days=14)
+MIN_BUSY_REQUESTS_PER_PERIOD = 5  # at this average, fewer than 1% of periods are empty by chance
 # The shortest window that release verification reads. A connection check that used a longer one could hide a problem.
 CONNECTION_CHECK_PARAMETERS: Mapping[str, Any] = {"window_minutes": 1, "above": -1}
 
@@ -40,6 +41,19 @@ class Coverage:
     resolution_seconds: float | None
     delay_seconds: float
     incomplete_reason: str = ""
+
+    @classmethod
+    def from_counts(
+        cls, counts: Mapping[float, float], since: float, until: float, resolution_seconds: float, delay_seconds: float
+    ) -> Coverage:
+        """Return the coverage of request counts from a source that omits empty periods. Times are epoch seconds.
+
+        `counts` is keyed by each period's start. If a busy service's counts stop early, so does the coverage: the rest
+        may be late. For a quiet service, empty periods are normal.
+        """
+        if sum(counts.values()) >= MIN_BUSY_REQUESTS_PER_PERIOD * (until - since) / resolution_seconds:
+            until = min(max(start for start, count in counts.items() if count) + resolution_seconds, until)
+        return cls(until - since, datetime.fromtimestamp(until, UTC), resolution_seconds, delay_seconds)
 
 
 class ReadOnlyProvider(Provider):
@@ -157,7 +171,7 @@ def evaluate_with_coverage(
         result = evaluate_measurement(check, parameters, value, samples=samples, window_seconds=coverage.window_seconds)
     if coverage.incomplete_reason:
         message = f"{result.message} {coverage.incomplete_reason}"
-        if value is None or _is_within_thresholds(value, parameters.get("below"), None):
+        if value is None or _is_within_thresholds(value, parameters.get("below"), above=None):
             result = unknown_result(message)
         else:
             result = CheckResult.from_message(False, message)

@@ -17,6 +17,7 @@ from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 
 LATEST_BUILD_UNIT = "points"  # scores of the latest build in the window, however late it arrives
+MAX_QUERIES = 2
 CLOCK_TOLERANCE = timedelta(seconds=2)
 
 
@@ -51,11 +52,11 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
     """Run a metric check over only the data from after `since`, the time of the run's last change. Never raises."""
     elapsed_minutes = math.floor((now - since).total_seconds() / 60)
     window_minutes = min(float(planned_step.check_call.parameters["window_minutes"]), float(elapsed_minutes))
-    # A metric source may round the window or lag, and so still include data from before the change. In that case,
+    # A metric source may widen the window or lag, and so still include data from before the change. In that case,
     # retry once with the window shortened by that overlap.
-    max_queries = 2
-    for _ in range(max_queries):
-        if window_minutes < _get_min_window(planned_step):
+    min_minutes = _get_min_window(planned_step)
+    for _ in range(MAX_QUERIES):
+        if window_minutes < min_minutes:
             break
         check_result = _query_window(planned_step, access, window_minutes)
         measures_only_latest_build = planned_step.spec["check"]["unit"] == LATEST_BUILD_UNIT
@@ -64,7 +65,7 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
         overlap_minutes = _get_overlap_minutes(check_result, window_minutes, since, now)
         if check_result.value is None or overlap_minutes <= 0:
             return check_result
-        window_minutes -= math.ceil(overlap_minutes)
+        window_minutes = _shorten_window(check_result, window_minutes, overlap_minutes)
     return unknown_result(f"Not enough data yet. Only measurements after the change at {since:%H:%M} UTC are used.")
 
 
@@ -78,6 +79,14 @@ def _query_window(planned_step: PlannedStep, access: ConnectionConfig, window_mi
     is_full_window = window_minutes == call.parameters["window_minutes"]
     parameters = call.parameters if is_full_window else {**call.parameters, "window_minutes": window_minutes}
     return planned_step.provider.run_check(access, ActionCall(call.action, parameters))
+
+
+def _shorten_window(check_result: CheckResult, window_minutes: float, overlap_minutes: float) -> float:
+    """Return the longest window without the overlap that the source does not need to widen."""
+    if not check_result.resolution_seconds or not check_result.window_seconds:
+        return window_minutes - math.ceil(overlap_minutes)
+    usable_seconds = check_result.window_seconds - 60 * overlap_minutes
+    return math.floor(usable_seconds // check_result.resolution_seconds * check_result.resolution_seconds / 60)
 
 
 def _get_overlap_minutes(check_result: CheckResult, window_minutes: float, since: datetime, now: datetime) -> float:

@@ -36,14 +36,15 @@ def run_provider_check(
 
 
 def to_verification(check_result: CheckResult) -> Verification:
-    """Convert a check result to a verification. An unreadable result is pending, not failed."""
+    """Convert a check result to a verification. An unreadable result is pending, as is a pass on incomplete data."""
+    passed = None if check_result.passed and check_result.incomplete_reason else check_result.passed
     statuses = {
         True: VerificationStatus.SATISFIED,
         None: VerificationStatus.NOT_YET,
         False: VerificationStatus.VIOLATED,
     }
     return Verification(
-        statuses[check_result.passed],
+        statuses[passed],
         check_result.message,
         check_result.readings,
         check_result.counts,

@@ -76,6 +76,25 @@ def test_no_errors_is_zero_percent_and_no_data_is_unknown(
         assert (result.passed, result.value) == (None, None), check
 
 
+def test_operation_of_incoming_requests_is_discovered(
+    datadog: Provider, connect: Connect, simulators: Simulators
+) -> None:
+    simulators.update_settings("datadog", server_operation="next.request")
+    access = connect("datadog", settings={"operation": ""})
+    assert round(run_check(datadog, access, "error_rate").value or 0) == 12
+    assert {finding.level for finding in datadog.check_connection(access) if finding.code == "operation"} == {"ok"}
+
+
+@pytest.mark.parametrize(("server_operation", "configured"), [("next.request", "http.request"), ("custom", "")])
+def test_connection_that_measures_outgoing_calls_works_with_a_warning(
+    datadog: Provider, connect: Connect, simulators: Simulators, server_operation: str, configured: str
+) -> None:
+    simulators.update_settings("datadog", server_operation=server_operation)
+    access = connect("datadog", settings={"operation": configured})
+    assert run_check(datadog, access, "error_rate").value == 0
+    assert "operation" in {finding.code for finding in datadog.check_connection(access) if finding.level == "warning"}
+
+
 def test_stale_metrics_give_unknown_result(datadog: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
     simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=10)
     result = run_check(datadog, access, "error_rate", window_minutes=30)
@@ -233,7 +252,7 @@ def test_missing_scopes_are_named(
 
 def test_preflight_warns_about_unknown_service(datadog: Provider, connect: Connect) -> None:
     findings = datadog.check_connection(connect("datadog", settings={"service": "nobody"}))
-    assert "requests" in {finding.code for finding in findings if finding.level == "warning"}
+    assert "error_rate" in {finding.code for finding in findings if finding.level == "warning"}
 
 
 def test_key_of_other_organisation_gives_unknown_result(datadog: Provider, connect: Connect) -> None:

@@ -220,7 +220,7 @@ def test_prometheus_3_label_names_are_supported(prometheus: Provider, connect: C
 @pytest.mark.parametrize(
     ("metric", "count_query", "duration_series"),
     [
-        ("shop_seconds_bucket", 'sum((last_over_time(shop_seconds_count{a="b"}[300s])', 'shop_seconds_bucket{a="b"}'),
+        ("shop_seconds_bucket", 'sum((shop_seconds_count{a="b"} and', 'shop_seconds_bucket{a="b"}'),
         ("shop_seconds", 'histogram_count(sum(increase(shop_seconds{a="b"}[360s])', 'shop_seconds{a="b"}'),
         ("http.duration", 'histogram_count(sum(increase({"http.duration",a="b"}[360s])', '{"http.duration",a="b"}'),
     ],

@@ -118,7 +118,38 @@ def test_no_data_is_inconclusive(sentry: Provider, access: ConnectionConfig, sim
     for check in ("error_rate", "latency_p95", "crash_free_sessions"):
         check_result = run_check(sentry, access, check, window_minutes=60, below=100)
         assert (check_result.passed, check_result.value) == (None, None), check
-        assert "no data" in check_result.message
+        assert check_result.requests == (None if check == "crash_free_sessions" else 0), "there were requests earlier"
+    simulators.update_settings("sentry", traces=False)
+    assert run_check(sentry, access, "error_rate").requests is None
+
+
+def test_client_errors_are_not_failures(sentry: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+    simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
+    simulators.update_settings("sentry", client_error_percent=30)
+    result = run_check(sentry, access, "error_rate")
+    assert (result.passed, result.value, result.failures) == (True, 0, 0)
+
+
+@pytest.mark.parametrize("check", ["error_rate", "latency_p95"])
+def test_samples_are_not_extrapolated(
+    sentry: Provider, access: ConnectionConfig, simulators: Simulators, check: str
+) -> None:
+    simulators.update_settings("sentry", sample_rate=0.1)
+    result = run_check(sentry, access, check)
+    assert 120 <= (result.samples or 0) <= 140
+    assert result.requests == 10 * (result.samples or 0)
+
+
+@pytest.mark.parametrize("check", ["error_rate", "latency_p95"])
+def test_dropped_spans_can_fail_a_check_but_not_pass_it(
+    sentry: Provider, access: ConnectionConfig, simulators: Simulators, check: str
+) -> None:
+    simulators.update_settings("sentry", dropped_percent=50)
+    assert run_check(sentry, access, check, below=1000).passed is True, "errors have their own quota"
+    simulators.update_settings("sentry", dropped_span_percent=50)
+    result = run_check(sentry, access, check, below=1000)
+    assert (result.passed, bool(result.value), bool(result.incomplete_reason)) == (None, True, True)
+    assert run_check(sentry, access, check, below=1).passed is False
 
 
 def test_requests_without_status_are_inconclusive(
@@ -137,7 +168,8 @@ def test_low_count_is_inconclusive_while_sentry_drops_events(
     check_result = run_check(sentry, access, "error_events", below=40)
     # The count is below the limit, but the result is unknown (None).
     assert (0 < (check_result.value or 0) < 40, check_result.passed) == (True, None)
-    assert "recently dropped" in check_result.message
+    assert check_result.incomplete_reason in check_result.message
+    assert check_result.incomplete_reason
     simulators.update_settings("sentry", dropped_percent=50)
     assert run_check(sentry, access, "error_events").passed is False, (
         "a count above the threshold fails even if events were dropped"

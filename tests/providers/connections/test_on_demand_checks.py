@@ -60,6 +60,7 @@ def test_api_returns_check_result_and_records_audit_event(team: Organisation, co
     assert payload["holds"] is True
     # 0.2 and 1200 are the defaults of FakeVendor.
     assert (payload["value"], payload["unit"], payload["window_seconds"], payload["samples"]) == (0.2, "%", 300.0, 1200)
+    assert (payload["requests"], payload["delay_seconds"], payload["incomplete_reason"]) == (None, None, "")
     assert payload["readings"] == [{"state": "done", "mark": "done", "text": payload["message"]}]
     events = Event.objects.filter(subject_kind="connection").order_by("-seq")
     assert events.count() == count_before + 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
@@ -9,9 +10,11 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
+from apps.providers.registry import get_provider
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification.measured_window import examine_since
-from rollback_portal.sdk.contract import ConnectionConfig
+from apps.rollbacks.verification.provider_checks import to_verification
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 from tests.providers.foreign import LOSS_SHARE, FakeVendor, running_vendor
 
 
@@ -52,3 +55,26 @@ def test_window_starts_after_change_and_is_inconclusive_until_long_enough(
 def test_errors_after_change_are_reported_before_window_is_full(vendor: FakeVendor) -> None:
     vendor.rate = 25
     assert examine_error_rate(vendor, minutes_ago=6, window_minutes=20).passed is False
+
+
+@pytest.mark.parametrize(("minutes_ago", "window_seconds"), [(2.2, None), (3.1, 120), (4.2, 120), (5.1, 240), (9, 360)])
+def test_window_that_the_source_widens_is_used_once_it_fits(
+    monkeypatch: pytest.MonkeyPatch, minutes_ago: float, window_seconds: int | None
+) -> None:
+    now = timezone.now()
+
+    def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        seconds = math.ceil(call.parameters["window_minutes"] / 2) * 120
+        as_of = now - timedelta(minutes=1)
+        return CheckResult(True, "", value=0, window_seconds=seconds, as_of=as_of, resolution_seconds=120)
+
+    monkeypatch.setattr(get_provider("prometheus"), "run_check", run_check)
+    check = {"name": "error_rate", "unit": "%", "parameters": {"below": 1, "window_minutes": 5}}
+    planned_step = PlannedStep({"kind": "check", "provider": "prometheus", "check": check})
+    result = examine_since(planned_step, ConnectionConfig("", {}, {}), now - timedelta(minutes=minutes_ago), now)
+    assert result.window_seconds == window_seconds
+
+
+@pytest.mark.parametrize(("passed", "status"), [(True, "not_yet"), (False, "violated")])
+def test_incomplete_result_can_fail_a_step_but_not_pass_it(passed: bool, status: str) -> None:
+    assert to_verification(CheckResult(passed, "", incomplete_reason="Events were dropped.")).status == status

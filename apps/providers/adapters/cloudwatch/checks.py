@@ -8,12 +8,13 @@ from typing import Any
 
 from apps.providers.adapters.cloudwatch import client, sources
 from apps.providers.adapters.cloudwatch.client import MINUTE, MetricQuery, Series, Window
-from rollback_portal.sdk.check_support import evaluate_measurement, unknown_result
-from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
+from rollback_portal.sdk.check_support import Coverage, evaluate_measurement, evaluate_with_coverage, unknown_result
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_MISSING_MINUTES = 5  # at the end of the window, before the data counts as stale
+HISTORY_MINUTES = 24 * 60  # a resource with requests in this period is idle, not misconfigured
 MARK_BY_ALARM_STATE = {"OK": "done", "ALARM": "failed"}
 
 
@@ -34,15 +35,19 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     minutes = {*reported_requests, *failures}
     requests = {minute: max(reported_requests.get(minute, 0), failures.get(minute, 0)) for minute in minutes}
     request_count = sum(requests.values())
-    percentage = 100 * sum(failures.values()) / request_count if request_count else None
-    return _evaluate(check, parameters, percentage, window, requests)
+    failure_count = sum(failures.values())
+    percentage = 100 * failure_count / request_count if request_count else None
+    return _evaluate_requests(check, access, parameters, percentage, window, requests, failure_count)
 
 
-def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, object]) -> CheckResult:
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Return the p95 latency over the whole window, in milliseconds."""
     source, dimensions = sources.get_resource(access)
     query = MetricQuery(source.namespace, source.latency, dimensions, "p95")
-    return _measure(check, access, parameters, query, source.milliseconds_per_unit)
+    window = client.build_window(parameters["window_minutes"])
+    p95, requests = _fetch_statistic(access, window, query)
+    milliseconds = None if p95 is None else p95 * source.milliseconds_per_unit
+    return _evaluate_requests(check, access, parameters, milliseconds, window, requests)
 
 
 def measure_metric(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -50,7 +55,9 @@ def measure_metric(check: Check, access: ConnectionConfig, parameters: Mapping[s
     dimensions = sources.parse_dimensions(parameters.get("dimensions") or "")
     statistic = parameters.get("statistic") or "Average"
     query = MetricQuery(parameters["namespace"], parameters["metric"], dimensions, statistic)
-    return _measure(check, access, parameters, query)
+    window = client.build_window(parameters["window_minutes"])
+    value, samples = _fetch_statistic(access, window, query)
+    return _evaluate(check, parameters, value, window, samples)
 
 
 def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -73,18 +80,39 @@ def check_alarms(check: Check, access: ConnectionConfig, parameters: Mapping[str
     return CheckResult(passed, " ".join(problems), readings, is_transient=is_in_alarm)
 
 
-def _measure(
-    check: Check, access: ConnectionConfig, parameters: Mapping[str, Any], query: MetricQuery, factor: float = 1.0
-) -> CheckResult:
-    """Evaluate a check against the query's statistic over the whole window, multiplied by `factor` to convert units."""
-    window = client.build_window(parameters["window_minutes"])
-    # The first query returns one value for the window. The second counts samples per minute, to detect stale data.
+def _fetch_statistic(access: ConnectionConfig, window: Window, query: MetricQuery) -> tuple[float | None, Series]:
+    """Return the query's statistic over the whole window, and the samples in each minute, which reveal stale data."""
     queries = [replace(query, period_seconds=window.seconds), replace(query, statistic="SampleCount")]
     aggregate, samples = client.fetch_series(access, window, queries)
     if len(aggregate) > 1:
-        return unknown_result(f"{check.title}: CloudWatch returned several values for a single period.")
-    value = factor * next(iter(aggregate.values())) if aggregate else None
-    return _evaluate(check, parameters, value, window, samples)
+        raise ProviderError("CloudWatch returned several values for a single period.")
+    return next(iter(aggregate.values()), None), samples
+
+
+def _evaluate_requests(
+    check: Check,
+    access: ConnectionConfig,
+    parameters: Mapping[str, object],
+    value: float | None,
+    window: Window,
+    requests: Series,
+    failures: float | None = None,
+) -> CheckResult:
+    """Like `_evaluate`, but state what was measured, and tell an idle resource from one without data."""
+    result = _evaluate(check, parameters, value, window, requests)
+    request_count = sum(requests.values())
+    is_idle = not request_count and _has_recent_requests(access)
+    if result.value is None and not is_idle:
+        return result
+    coverage = Coverage.from_counts(requests, window.start, window.end, MINUTE, client.INGESTION_DELAY_SECONDS + MINUTE)
+    return evaluate_with_coverage(check, parameters, result.value, coverage, requests=request_count, failures=failures)
+
+
+def _has_recent_requests(access: ConnectionConfig) -> bool:
+    source, dimensions = sources.get_resource(access)
+    query = MetricQuery(source.namespace, source.requests, dimensions, period_seconds=60 * MINUTE)
+    (requests,) = client.fetch_series(access, client.build_window(HISTORY_MINUTES), [query])
+    return any(requests.values())
 
 
 def _evaluate(

@@ -4,13 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from apps.providers.adapters.cloudwatch import checks, client, sources
 from apps.providers.adapters.cloudwatch.webhooks import CloudWatchWebhookScheme
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.alert_webhooks import check_secret
 from rollback_portal.sdk.api_client import AccessDeniedError
-from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result, unknown_result
+from rollback_portal.sdk.check_support import (
+    CONNECTION_CHECK_PARAMETERS,
+    ReadOnlyProvider,
+    always_returns_check_result,
+    build_measurement_finding,
+    unknown_result,
+)
 from rollback_portal.sdk.contract import (
     ActionCall,
     Check,
@@ -28,7 +35,6 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, check_webhook
 
 MAX_WINDOW_MINUTES = 7 * 24 * 60  # keeps every query within one page, and within the retention of one-minute points
 MAX_ALARMS = 100
-LOOKBACK_MINUTES = 15
 STATISTICS = ("Average", "Sum", "Minimum", "Maximum", "SampleCount", "p50", "p90", "p95", "p99")
 METRIC_PARAMETERS = (
     Parameter("namespace", "Namespace", help="For example, AWS/SQS."),
@@ -83,9 +89,10 @@ class CloudWatch(ReadOnlyProvider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Read metrics and alarms, and check the webhook secret. Read-only."""
+        check_metrics = partial(_check_metrics, self.get_check("error_rate"))
         try:
             findings = [
-                _check_permission(_check_metrics, access, "cloudwatch:GetMetricData", "error"),
+                _check_permission(check_metrics, access, "cloudwatch:GetMetricData", "error"),
                 _check_permission(_check_alarms, access, "cloudwatch:DescribeAlarms", "warning"),
             ]
         except ProviderError as error:
@@ -135,24 +142,19 @@ def _check_permission(
         return Finding(level, f"{error} The connection needs {permission}.", permission, category=error.category)
 
 
-def _check_metrics(access: ConnectionConfig) -> Finding:
-    """Check that metrics can be read, and that the configured resource has recently received requests."""
-    window = client.build_window(LOOKBACK_MINUTES)
+def _check_metrics(error_rate: Check, access: ConnectionConfig) -> Finding:
+    """Read the error rate as release verification does, over its shortest window."""
     if not access.settings.get("dimensions"):
         # Any query tests the permission. Its result is irrelevant.
-        client.fetch_series(access, window, [client.MetricQuery("AWS/Lambda", "Invocations", {})])
+        client.fetch_series(access, client.build_window(1), [client.MetricQuery("AWS/Lambda", "Invocations", {})])
         message = "Metrics can be read, but the error rate and latency are unknown until you set the dimensions."
         return Finding("warning", message, "dimensions")
-    source, dimensions = sources.get_resource(access)
-    query = client.MetricQuery(source.namespace, source.requests, dimensions)
-    (requests,) = client.fetch_series(access, window, [query])
-    if not any(requests.values()):
-        message = f"No requests found in the last {LOOKBACK_MINUTES} minutes. Check the region and the dimensions."
-        return Finding("warning", message, "requests")
-    if source is sources.TARGET_GROUP:
+    result = checks.measure_error_rate(error_rate, access, CONNECTION_CHECK_PARAMETERS)
+    finding = build_measurement_finding(error_rate, result, "Check the region and the dimensions.")
+    if finding.level == "ok" and sources.get_resource(access).source is sources.TARGET_GROUP:
         message = "A target group's error rate excludes the load balancer's own errors, such as 503 and 504."
-        return Finding("warning", message, "target-group")
-    return Finding("ok", f"Request metrics are available in {source.namespace}.", "requests")
+        return Finding("warning", f"{finding.message} {message}", "target-group")
+    return replace(finding, code="requests")
 
 
 def _check_alarms(access: ConnectionConfig) -> Finding:

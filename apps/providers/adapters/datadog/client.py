@@ -6,7 +6,7 @@ Source: DataDog/datadog-api-client-python (v2 metrics, v1 events, authentication
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
@@ -60,16 +60,7 @@ def query_points(
 
     Raises ProviderError, also for an error that Datadog returns with status 200.
     """
-    request_attributes = {
-        "from": time_window.since * 1000,
-        "to": time_window.until * 1000,
-        "interval": time_window.interval * 1000,  # a “rollup” in the query takes precedence
-        "formulas": [{"formula": "a"}],
-        "queries": [{"data_source": "metrics", "name": "a", "query": query}],
-    }
-    body = {"data": {"type": "timeseries_request", "attributes": request_attributes}}
-    response = get_json(access, "/api/v2/query/timeseries", None, subject, method="POST", body=body)
-    points = _parse_points(dig(response, "data", "attributes"), subject)
+    points = _parse_points(_query_timeseries(access, time_window, [query], subject), subject)
     if not points:
         return []
     last_timestamp, _ = points[-1]
@@ -77,6 +68,31 @@ def query_points(
     if last_timestamp < time_window.since:
         raise ProviderError(f"{subject} has a rollup interval longer than the window. Use a longer window.")
     return [(timestamp, value) for timestamp, value in points if time_window.since <= timestamp < time_window.until]
+
+
+def find_query_with_data(access: ConnectionConfig, time_window: QueryWindow, queries: Sequence[str]) -> int | None:
+    """Return the index of the first query that has a value above zero, from one request. Raises ProviderError."""
+    attributes = _query_timeseries(access, time_window, queries, "Recent requests")
+    series = zip(dig(attributes, "series") or [], dig(attributes, "values") or [], strict=False)
+    indexes = [parse_finite(dig(entry, "query_index")) for entry, values in series if any(map(parse_finite, values))]
+    return min((int(index) for index in indexes if index is not None), default=None)
+
+
+def _query_timeseries(
+    access: ConnectionConfig, time_window: QueryWindow, queries: Sequence[str], subject: str
+) -> object:
+    """Return the `attributes` of the response, which has at most one series for each ungrouped query."""
+    named_queries = {f"q{index}": query for index, query in enumerate(queries)}
+    request_attributes = {
+        "from": time_window.since * 1000,
+        "to": time_window.until * 1000,
+        "interval": time_window.interval * 1000,  # a “rollup” in the query takes precedence
+        "formulas": [{"formula": name} for name in named_queries],
+        "queries": [{"data_source": "metrics", "name": name, "query": query} for name, query in named_queries.items()],
+    }
+    body = {"data": {"type": "timeseries_request", "attributes": request_attributes}}
+    response = get_json(access, "/api/v2/query/timeseries", None, subject, method="POST", body=body)
+    return dig(response, "data", "attributes")
 
 
 def _parse_points(attributes: object, subject: str) -> list[tuple[float, float]]:

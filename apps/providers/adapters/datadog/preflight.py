@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from apps.providers.adapters.datadog import measurements
-from apps.providers.adapters.datadog.client import build_window, get_json, iter_events, query_points
+from apps.providers.adapters.datadog.client import get_json, iter_events
 from rollback_portal.sdk.api_client import AccessDeniedError
-from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding, ProviderError
+from rollback_portal.sdk.check_support import CONNECTION_CHECK_PARAMETERS, build_measurement_finding
+from rollback_portal.sdk.contract import Check, ConnectionConfig, ErrorCategory, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 
-LOOKBACK_MINUTES = 15
 
-
-def check_connection(access: ConnectionConfig) -> list[Finding]:
+def check_connection(access: ConnectionConfig, error_rate: Check, latency: Check) -> list[Finding]:
     """Return one finding per check. Never raises."""
     try:
         validation = get_json(access, "/api/v1/validate", None, "The API key")
@@ -21,7 +20,7 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
             return [Finding("error", message, "api-key", category=ErrorCategory.CREDENTIALS)]
         return [
             Finding("ok", "The API key is valid and can post events.", "api-key"),
-            _check_metrics(access),
+            *_check_metrics(access, error_rate, latency),
             _check_events(access),
             *check_webhook_secret(access.credentials, "Datadog"),
         ]
@@ -30,21 +29,39 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
         return [Finding("error", message, "api-key", category=error.category)]
 
 
-def _check_metrics(access: ConnectionConfig) -> Finding:
-    time_window = build_window(LOOKBACK_MINUTES)
+def _check_metrics(access: ConnectionConfig, error_rate: Check, latency: Check) -> list[Finding]:
+    """Read the metrics that release verification uses, over its shortest window."""
     try:
-        hits = query_points(
-            access, time_window, measurements.build_count_query(access, "hits", time_window), "The request count"
-        )
+        results = {
+            error_rate: measurements.measure_error_rate(error_rate, access, CONNECTION_CHECK_PARAMETERS),
+            latency: measurements.measure_latency_p95(latency, access, CONNECTION_CHECK_PARAMETERS),
+        }
     except AccessDeniedError as error:
         message = f"{error} The application key needs the “timeseries_query” scope."
-        return Finding("error", message, "timeseries_query", category=error.category)
-    if not hits:
-        message = (
-            f"No requests found in the last {LOOKBACK_MINUTES} minutes. Check the service, environment and operation."
-        )
-        return Finding("warning", message, "requests")
-    return Finding("ok", "Request metrics are available for the service.", "timeseries_query")
+        return [Finding("error", message, "timeseries_query", category=error.category)]
+    advice = "Check the service, environment and operation."
+    findings = [build_measurement_finding(check, result, advice) for check, result in results.items()]
+    return [
+        Finding("ok", "The application key can read metrics.", "timeseries_query"),
+        *findings,
+        _check_operation(access),
+    ]
+
+
+def _check_operation(access: ConnectionConfig) -> Finding:
+    """Warn if the measured operation is, or may be, the service's outgoing calls."""
+    operation = measurements.choose_operation(access)
+    if operation in measurements.CLIENT_OPERATIONS:
+        if server_operation := measurements.find_active_operation(access, measurements.SERVER_OPERATIONS):
+            message = (
+                f"“{operation}” measures this service's outgoing calls. To measure its incoming requests, set the "
+                f"operation to “{server_operation}”."
+            )
+            return Finding("warning", message, "operation")
+        if access.settings.get("operation") != measurements.FALLBACK_OPERATION:  # a deliberate choice, as for Go
+            message = f"“{operation}” may measure outgoing calls. Set the operation of the service's incoming requests."
+            return Finding("warning", message, "operation")
+    return Finding("ok", f"Measuring the operation “{operation}”.", "operation")
 
 
 def _check_events(access: ConnectionConfig) -> Finding:

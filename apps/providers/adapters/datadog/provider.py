@@ -75,8 +75,8 @@ class Datadog(Provider):
             "operation",
             "Operation",
             required=False,
-            help="The trace operation name.",
-            placeholder=measurements.DEFAULT_OPERATION,
+            help="The trace operation of incoming requests. Leave it empty to detect it.",
+            placeholder="web.request",
         ),
     )
     credentials = (
@@ -114,7 +114,7 @@ class Datadog(Provider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Validate the API key and read metrics and events. Read-only."""
-        return preflight.check_connection(access)
+        return preflight.check_connection(access, self.get_check("error_rate"), self.get_check("latency_p95"))
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

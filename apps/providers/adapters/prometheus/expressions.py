@@ -24,6 +24,7 @@ DEFAULT_REQUESTS_METRIC, DEFAULT_STATUS_LABEL, DEFAULT_DURATION_METRIC = (
     "http_request_duration_seconds_bucket",
 )
 TARGET_LABELS = "job, instance"
+START_TIME_METRIC = "process_start_time_seconds"  # most client libraries export it
 HISTORY_RANGE = "1h"  # how far back to look for a series' earlier samples
 MAX_STARTUP_SECONDS = 300  # an older process that appears as a target was already serving requests
 
@@ -102,10 +103,13 @@ def build_increase(metric: Metric, selector: str, window_seconds: int, scrape_se
         return estimate
     last = f"last_over_time({selector}[{window_seconds}s])"
     first = f"{selector} offset {window_seconds}s"
-    continuing = f"{last} - {first} unless resets({selector}[{range_seconds}s]) > 0"
+    without_resets = f"unless resets({selector}[{range_seconds}s]) > 0"
+    # After a restart, a counter that has already passed its old value shows no reset.
+    restarted_targets = f"{START_TIME_METRIC} - {START_TIME_METRIC} offset {window_seconds}s > 1"
+    recreated = f"{selector} and on ({TARGET_LABELS}) ({restarted_targets}) {without_resets}"
     resumed_targets = _build_resumed_targets(metric.counter, window_seconds, range_seconds)
     created = f"{last} unless {first} unless on ({TARGET_LABELS}) ({resumed_targets})"
-    return f"({continuing}) or ({created}) or {estimate}"
+    return f"({recreated}) or ({last} - {first} {without_resets}) or ({created}) or {estimate}"
 
 
 def _build_resumed_targets(counter: str, window_seconds: int, range_seconds: int) -> str:
@@ -115,7 +119,7 @@ def _build_resumed_targets(counter: str, window_seconds: int, range_seconds: int
     """
     offset = f"offset {window_seconds}s"
     growth = f"last_over_time({counter}[{window_seconds}s]) - last_over_time({counter}[{HISTORY_RANGE}] {offset})"
-    uptime = "time() - process_start_time_seconds"
+    uptime = f"time() - {START_TIME_METRIC}"
     not_restarted = f"sum by ({TARGET_LABELS}) ({growth}) >= 0 or {uptime} > {window_seconds + MAX_STARTUP_SECONDS}"
     scraped_or_new = f"up {offset} == 1 or {counter} {offset} or {uptime} < {range_seconds}"
     return f"({not_restarted}) unless on ({TARGET_LABELS}) ({scraped_or_new})"

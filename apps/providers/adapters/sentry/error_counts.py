@@ -1,4 +1,4 @@
-"""Counts recent errors from Sentry's time series, and distrusts a low count if Sentry dropped events.
+"""Counts recent events from Sentry's time series, and marks a result as incomplete if Sentry dropped some.
 
 Source: GET …/events-timeseries/ and …/stats_v2/ in the API. The last bucket may be marked `incomplete`.
 """
@@ -6,56 +6,93 @@ Source: GET …/events-timeseries/ and …/stats_v2/ in the API. The last bucket
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any
 
 from apps.providers.adapters.sentry.client import get_json, get_project_id, organisation_path
 from rollback_portal.sdk.api_client import require_timestamp
-from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite, unknown_result
+from rollback_portal.sdk.check_support import (
+    Coverage,
+    evaluate_measurement,
+    evaluate_with_coverage,
+    parse_finite,
+    unknown_result,
+)
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 MAX_BUCKETS = 1440
 INTERVALS = (60, 300, 900, 1800, 3600, 14400, 86400)  # seconds
 MAX_LAG_SECONDS = 300
+INGESTION_DELAY_SECONDS = 90  # Sentry normally marks a bucket as incomplete for this long after its end
 MAX_INCOMPLETE_BUCKETS = 5  # at the end of the series
-DROPPED_OUTCOMES = ("rate_limited", "abuse", "cardinality_limited")
+DROPPED_OUTCOMES = ("rate_limited", "abuse", "cardinality_limited")  # not client discards or inbound filters
+CATEGORIES_BY_DATASET = {"errors": ("error",), "spans": ("span", "transaction")}
+
+
+@dataclass(frozen=True)
+class Bucket:
+    """A time bucket's `events`, which Sentry extrapolates from the `samples` that it stored."""
+
+    events: float
+    samples: float
 
 
 @dataclass(frozen=True)
 class WindowTotal:
-    """The event total over a window's complete buckets. `until` is the end of the latest bucket."""
+    """The totals over a window's complete buckets."""
 
     events: float
-    seconds: float
-    until: datetime
+    samples: int
+    coverage: Coverage
 
 
 def measure_error_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Measure the number of error events in the window. Raises ProviderError."""
-    counts = fetch_bucket_counts(access, parameters, dataset="errors", search=parameters.get("query") or "")
-    total = sum_window(parameters, counts)
+    total = sum_window(parameters, fetch_buckets(access, parameters, "errors", parameters.get("query") or ""))
     if total is None:
         return evaluate_measurement(check, parameters, value=None)  # reports "no data"
 
     # A count of zero passes any upper limit ("below"), so make sure that the application still reports errors at all.
     is_zero_against_limit = total.events == 0 and parameters.get("below") is not None
-    if is_zero_against_limit and not _has_recent_errors(access, parameters):
+    if is_zero_against_limit and not has_recent_events(access, parameters, "errors"):
         message = "received no errors in the last 24 hours, so the application may have stopped reporting"
         return unknown_result(f"{check.title}: Sentry has {message}.")
-    result = evaluate_measurement(
-        check, parameters, total.events, samples=int(total.events), window_seconds=total.seconds, as_of=total.until
+    return evaluate_total(check, access, parameters, "errors", total.events, total)
+
+
+def evaluate_total(
+    check: Check,
+    access: ConnectionConfig,
+    parameters: Mapping[str, Any],
+    dataset: str,
+    value: float | None,
+    total: WindowTotal,
+    failures: float | None = None,
+) -> CheckResult:
+    """Compare `value` with the check's thresholds. The result is incomplete if Sentry dropped the dataset's events."""
+    coverage = total.coverage
+    notes: Sequence[tuple[str, str]] = ()
+    try:
+        if dropped_count := count_dropped_events(access, dataset, math.ceil(coverage.window_seconds / 3600)):
+            reason = f"Sentry recently dropped {dropped_count:.0f} {dataset} (quota or rate limit)."
+            coverage = replace(coverage, incomplete_reason=reason)
+    except ProviderError as error:
+        notes = (("unknown", f"Could not determine whether Sentry dropped {dataset}: {error}"),)
+    requests = total.events if dataset == "spans" else None
+    result = evaluate_with_coverage(
+        check, parameters, value, coverage, requests=requests, failures=failures, samples=total.samples
     )
-    return _account_for_dropped_errors(access, parameters, result)
+    return replace(result, readings=(*result.readings, *notes))
 
 
-def fetch_bucket_counts(
+def fetch_buckets(
     access: ConnectionConfig, parameters: Mapping[str, Any], dataset: str, search: str
-) -> dict[float, float]:
-    """Return each complete bucket's count, keyed by its start in epoch seconds. Raises ProviderError."""
+) -> dict[float, Bucket]:
+    """Return each complete bucket, keyed by its start in epoch seconds. Raises ProviderError."""
     interval = _choose_interval(parameters)
     # Request extra time, because the latest buckets may be incomplete.
     period_seconds = _get_window_seconds(parameters) + MAX_INCOMPLETE_BUCKETS * interval
@@ -83,11 +120,11 @@ def fetch_bucket_counts(
         start_ms = parse_finite(dig(bucket, "timestamp"))
         count = parse_finite(dig(bucket, "value"))
         if start_ms is not None and count is not None:
-            counts[start_ms / 1000] = count
+            counts[start_ms / 1000] = Bucket(count, samples=parse_finite(dig(bucket, "sampleCount")) or count)
     return counts
 
 
-def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) -> WindowTotal | None:
+def sum_window(parameters: Mapping[str, object], counts: Mapping[float, Bucket]) -> WindowTotal | None:
     """Sum the latest time buckets that cover the check's window. `counts` is keyed by bucket start in epoch seconds.
 
     Return None if the buckets are too few, too coarse or not contiguous. Raises ProviderError if they are stale.
@@ -109,25 +146,29 @@ def sum_window(parameters: Mapping[str, object], counts: Mapping[float, float]) 
         return None  # the series has gaps, so the total is unknown
 
     until = require_timestamp(window_starts[-1] + bucket_seconds, "Sentry")
-    max_age = timedelta(seconds=MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds)
-    if datetime.now(UTC) - until > max_age:
+    lag_seconds = math.ceil((datetime.now(UTC) - until).total_seconds())
+    if lag_seconds > MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds:
         message = f"Sentry's data is stale. The latest complete data point is from {until:%Y-%m-%d %H:%M} UTC."
         raise ProviderError(message)
-    events = sum(counts[start] for start in window_starts)
-    return WindowTotal(events, seconds=bucket_count * bucket_seconds, until=until)
+    delay_seconds = max(INGESTION_DELAY_SECONDS + bucket_seconds, lag_seconds)
+    return WindowTotal(
+        events=sum(counts[start].events for start in window_starts),
+        samples=round(sum(counts[start].samples for start in window_starts)),
+        coverage=Coverage(bucket_count * bucket_seconds, until, bucket_seconds, delay_seconds),
+    )
 
 
-def count_dropped_errors(access: ConnectionConfig, hours: int = 1) -> float:
-    """Return how many errors Sentry dropped recently (quota, rate limit, abuse). Raises ProviderError."""
+def count_dropped_events(access: ConnectionConfig, dataset: str, hours: int = 1) -> float:
+    """Return how many errors or spans Sentry dropped recently (quota, rate limit, abuse). Raises ProviderError."""
     query = {
         "field": "sum(quantity)",
         "groupBy": "outcome",
-        "category": "error",
         "statsPeriod": f"{hours}h",
         "interval": "1h",
         "project": get_project_id(access),
     }
-    body = get_json(access, f"{organisation_path(access)}/stats_v2/", query, "Usage statistics")
+    categories = "&".join(f"category={category}" for category in CATEGORIES_BY_DATASET[dataset])
+    body = get_json(access, f"{organisation_path(access)}/stats_v2/?{categories}", query, "Usage statistics")
     groups = dig(body, "groups")
     if not isinstance(groups, list):
         raise ProviderError("Sentry returned invalid usage statistics.")
@@ -137,16 +178,17 @@ def count_dropped_errors(access: ConnectionConfig, hours: int = 1) -> float:
     return sum(parse_finite(count) or 0 for count in dropped_counts)
 
 
-def _has_recent_errors(access: ConnectionConfig, parameters: Mapping[str, Any]) -> bool:
-    """Return True if any error arrived in the last 24 hours. Sentry reports missing data as zeros."""
+def has_recent_events(access: ConnectionConfig, parameters: Mapping[str, Any], dataset: str, search: str = "") -> bool:
+    """Return True if any matching event arrived in the last 24 hours. Sentry reports missing data as zeros."""
     query = {
         "field": "count()",
-        "dataset": "errors",
+        "dataset": dataset,
+        "query": search,
         "statsPeriod": "24h",
         "project": get_project_id(access),
         "environment": parameters.get("environment") or access.settings.get("environment"),
     }
-    body = get_json(access, f"{organisation_path(access)}/events/", query, "The 24-hour error count")
+    body = get_json(access, f"{organisation_path(access)}/events/", query, "The 24-hour event count")
     return bool(parse_finite(dig(body, "data", 0, "count()")))
 
 
@@ -161,28 +203,3 @@ def _choose_interval(parameters: Mapping[str, object]) -> int:
         if window_seconds / interval <= MAX_BUCKETS:
             return interval
     return max(INTERVALS)
-
-
-def _account_for_dropped_errors(
-    access: ConnectionConfig, parameters: Mapping[str, Any], result: CheckResult
-) -> CheckResult:
-    """Add a note to the result if Sentry dropped errors, which makes its count too low.
-
-    A check that passed an upper limit ("below") can then not be trusted, so it becomes unknown (`passed=None`).
-    """
-    window_hours = math.ceil(float(parameters["window_minutes"]) / 60)
-    try:
-        dropped_count = count_dropped_errors(access, hours=max(1, window_hours))
-    except ProviderError as error:
-        message = f"Could not determine whether Sentry dropped errors: {error}"
-        return replace(result, readings=(*result.readings, ("unknown", message)))
-    if not dropped_count:
-        return result
-    message = (
-        f"Sentry recently dropped {dropped_count:.0f} errors (quota or rate limit), so the actual count is higher."
-    )
-    passed_upper_limit = result.passed and parameters.get("below") is not None
-    passed = None if passed_upper_limit else result.passed
-    return replace(
-        result, passed=passed, message=f"{result.message} {message}", readings=(*result.readings, ("unknown", message))
-    )

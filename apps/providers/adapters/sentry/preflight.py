@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from apps.providers.adapters.sentry import error_counts, health
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from apps.providers.adapters.sentry import health
 from apps.providers.adapters.sentry.client import (
     get_json,
     get_project_id,
@@ -11,10 +14,17 @@ from apps.providers.adapters.sentry.client import (
     with_project_id,
 )
 from rollback_portal.sdk.api_client import AccessDeniedError, Query
-from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.check_support import CONNECTION_CHECK_PARAMETERS, build_measurement_finding
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 
+Measure = Callable[[Check, ConnectionConfig, Mapping[str, Any]], CheckResult]
+ADVICE_BY_CHECK = {
+    "error_events": "Check the project and the environment.",
+    "error_rate": "It requires tracing. Without it, only errors are counted.",
+    "latency_p95": "It requires tracing.",
+}
 RELEASE_SCOPES = {"project:releases", "project:write", "project:admin", "org:ci"}
 UNKNOWN_SCOPES_MESSAGE = "Could not verify that the token can create releases. It needs the “project:releases” scope."
 PROBE_QUERIES: dict[str, Query] = {
@@ -23,14 +33,14 @@ PROBE_QUERIES: dict[str, Query] = {
 }
 
 
-def run_checks(access: ConnectionConfig) -> list[Finding]:
+def run_checks(access: ConnectionConfig, checks: Mapping[Check, Measure]) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
         organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organisation")
         slug = sanitise_text(dig(organisation_payload, "slug"))
         return [
             Finding("ok", f"Authenticated. Found organisation {slug}.", code="sign-in"),
-            *_check_project_and_metrics(access),
+            *_check_project_and_metrics(access, checks),
             _check_release_scope(organisation_payload),
             *check_webhook_secret(access.credentials, "Sentry"),
         ]
@@ -38,16 +48,18 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         return [Finding.from_error(error, "sign-in")]
 
 
-def _check_project_and_metrics(access: ConnectionConfig) -> list[Finding]:
+def _check_project_and_metrics(access: ConnectionConfig, checks: Mapping[Check, Measure]) -> list[Finding]:
     try:
         access = with_project_id(access)
     except AccessDeniedError as error:
         return [Finding.from_error(error, "project")]
     project_finding = Finding("ok", f"Found project {sanitise_text(get_project_slug(access))}.", "project")
-    return [project_finding, *_check_read_access(access), *_check_dropped_errors(access)]
+    access_finding = _check_read_access(access)
+    measurements = _check_measurements(access, checks) if access_finding.level == "ok" else []
+    return [project_finding, access_finding, *measurements]
 
 
-def _check_read_access(access: ConnectionConfig) -> list[Finding]:
+def _check_read_access(access: ConnectionConfig) -> Finding:
     for endpoint, query in PROBE_QUERIES.items():
         try:
             get_json(
@@ -58,8 +70,8 @@ def _check_read_access(access: ConnectionConfig) -> list[Finding]:
             )
         except AccessDeniedError as error:
             message = f"{error} Reading metrics requires the “org:read” scope."
-            return [Finding("error", message, code="org:read", category=error.category)]
-    return [Finding("ok", "The token can read errors and sessions (org:read).", code="org:read")]
+            return Finding("error", message, code="org:read", category=error.category)
+    return Finding("ok", "The token can read errors and sessions (org:read).", code="org:read")
 
 
 def _check_release_scope(organisation_payload: object) -> Finding:
@@ -73,15 +85,18 @@ def _check_release_scope(organisation_payload: object) -> Finding:
     return Finding("warning", message, code="project:releases")
 
 
-def _check_dropped_errors(access: ConnectionConfig) -> list[Finding]:
-    try:
-        dropped_count = error_counts.count_dropped_errors(access)
-    except ProviderError as error:
-        return [Finding("warning", str(error), code="quota")]
-    if not dropped_count:
-        return []
-    message = (
-        f"Sentry dropped {dropped_count:.0f} errors in the last hour because of a quota or rate limit, so "
-        "error counts are unreliable. Check the organisation's usage and plan."
-    )
-    return [Finding("warning", message, code="quota")]
+def _check_measurements(access: ConnectionConfig, checks: Mapping[Check, Measure]) -> list[Finding]:
+    """Read each metric that release verification uses, over its shortest window."""
+    findings = []
+    for check, measure in checks.items():
+        if check.name not in ADVICE_BY_CHECK:
+            continue
+        try:
+            result = measure(check, access, CONNECTION_CHECK_PARAMETERS)
+        except ProviderError as error:
+            return [*findings, Finding("warning", str(error), check.name)]
+        finding = build_measurement_finding(check, result, ADVICE_BY_CHECK[check.name])
+        if result.incomplete_reason:
+            finding = Finding("warning", f"{finding.message} Check the organisation's usage and plan.", "quota")
+        findings.append(finding)
+    return findings

@@ -71,7 +71,7 @@ DEPLOY = Action(
     timeout_seconds=30,
     settle_seconds=2,
 )
-CHECKS = {
+CHECKS: dict[Check, preflight.Measure] = {
     Check(
         "error_events", "Errors", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "events", 60
     ): error_counts.measure_error_count,
@@ -126,7 +126,7 @@ class Sentry(Provider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Run the read-only connection check: organisation, project and token scopes."""
-        return preflight.run_checks(access)
+        return preflight.run_checks(access, CHECKS)
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

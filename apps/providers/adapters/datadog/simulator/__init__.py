@@ -1,7 +1,8 @@
 """Datadog simulator: trace metrics for each customer's requests, events by tag, and one monitor.
 
 Settings: `appear_seconds` (3: delay until an accepted event is visible), `error_with_200` ("": an error that queries
-return), `rights` ("full", "no_query" or "no_events": what application keys may read), `page` (1000: events per page).
+return), `rights` ("full", "no_query" or "no_events": what application keys may read), `page` (1000: events per page),
+`server_operation` ("http.request": with any other name, that one measures outgoing calls, as in Node.js).
 
 Metrics follow the shared traffic simulation: the live release, and the site's control actions `rise`, `fall` and
 `silence`.
@@ -29,6 +30,7 @@ def build_initial_state(epoch: float) -> State:
             appear_seconds=3,  # the delay before a new event can be read
             error_with_200="",  # if set, metric queries return this error with HTTP 200
             rights="full",  # the application key's permissions
+            server_operation="http.request",
             page=1000,  # the page size of the event list
         ),
         "api_keys": {get_keys(organisation)["api_key"]: organisation.slug for organisation in ORGANISATIONS},

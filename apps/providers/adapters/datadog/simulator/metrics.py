@@ -25,6 +25,10 @@ METRICS: dict[str, Callable[[MinuteStats], float]] = {
     "trace.http.request.errors": lambda minute: minute.failures,
     "trace.http.request": lambda minute: minute.p95_ms / 1000,
 }
+OUTGOING_CALL_METRICS: dict[str, Callable[[MinuteStats], float]] = {
+    "trace.http.request.hits": lambda minute: 20,
+    "trace.http.request": lambda minute: 0.05,
+}
 
 
 @ROUTES.add("GET", "/api/v1/validate")
@@ -65,7 +69,7 @@ def _align_series(all_series: list[dict[str, Any]]) -> dict[str, object]:
         value_by_time = dict(series["pointlist"])
         values.append([value_by_time.get(timestamp) for timestamp in times])
     return {
-        "series": [{"group_tags": [], "query_index": index, "unit": None} for index, _ in enumerate(all_series)],
+        "series": [{"group_tags": [], "query_index": series["query_index"], "unit": None} for series in all_series],
         "times": [int(timestamp) for timestamp in times],
         "values": values,
     }
@@ -157,7 +161,9 @@ def _build_series(
     series is empty for an unknown metric or another service's tags.
     """
     interval = int(match["size"] or default_interval)  # the rollup's bucket size, in seconds
-    get_metric_value = METRICS.get(match["metric"])
+    operation = world.settings("datadog")["server_operation"]
+    incoming_metrics = {name.replace("http.request", operation): getter for name, getter in METRICS.items()}
+    get_metric_value = {**OUTGOING_CALL_METRICS, **incoming_metrics}.get(match["metric"])
     organisation = get_organisation(get_organisation_slug(world, request))
     service_tags = {f"service:{organisation.project_name}", "env:production", "*"}
     scope = {tag.strip() for tag in match["scope"].split(",")}

@@ -3,6 +3,9 @@
 Settings (with defaults):
 
 - `dropped_percent` (0): errors dropped by a quota, which are not counted and are reported as `rate_limited`.
+- `dropped_span_percent` (0): the same for spans.
+- `client_error_percent` (3): requests with a 4xx response. Sentry's SDKs give their spans an error status.
+- `sample_rate` (1): the share of traces that are stored. Counts are extrapolated from them.
 - `incomplete_minutes` (1): how many of the latest minutes are incomplete.
 - `traces` (true): projects send spans.
 - `statuses` (true): spans have a status.

@@ -1,5 +1,6 @@
 """Metric routes: events-timeseries, events and stats_v2."""
 
+import re
 from functools import partial
 
 from apps.providers.simulation.messages import Request, Response, json_response
@@ -29,14 +30,16 @@ def get_timeseries(world: World, request: Request, organization: str) -> Respons
     since, until = parse_window(world, request)
     count_events = partial(_count_events, world, organization, dataset, request.query_param("query"))
     complete_until = world.now() - 60 * world.settings("sentry")["incomplete_minutes"]
-    values = [
-        {
+    sample_rate = world.settings("sentry")["sample_rate"] if dataset == "spans" else 1
+    values = []
+    for start, count in iter_buckets(world, organization, since, until, bucket_seconds, count_events):
+        samples = round(count * sample_rate) if has_matching_data else 0
+        bucket = {
             "timestamp": start * 1000,
-            "value": int(count) if has_matching_data else 0,
+            "value": round(samples / sample_rate),
             "incomplete": start + bucket_seconds > complete_until,
         }
-        for start, count in iter_buckets(world, organization, since, until, bucket_seconds, count_events)
-    ]
+        values.append({**bucket, "sampleCount": samples, "sampleRate": sample_rate} if dataset == "spans" else bucket)
 
     meta = {"valueUnit": None, "valueType": "integer", "interval": bucket_seconds * 1000}
     series = {"values": values, "yAxis": axis, "meta": meta}
@@ -60,7 +63,8 @@ def get_events_table(world: World, request: Request, organization: str) -> Respo
     total = sum(_count_events(world, organization, dataset, search, minute) for minute in minute_stats)
     p95 = None
     if total and dataset == "spans":  # approximated by the request-weighted mean of each minute's p95
-        p95 = sum(minute.p95_ms * minute.requests for minute in minute_stats) / total
+        p95 = sum(minute.p95_ms * minute.requests for minute in minute_stats)
+        p95 /= sum(minute.requests for minute in minute_stats)
 
     rows = [{name: _get_field_value(name, total, p95) for name in fields}]
     field_types = {name: "number" if "(" in name else "string" for name in fields}  # function calls are numeric
@@ -79,11 +83,15 @@ def get_outcome_stats(world: World, request: Request, organization: str) -> Resp
     since = since // 3600 * 3600  # rounded down to the hour
     has_matching_data = matches_query_filters(world, request, organization)
     minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
-    accepted = sum(count_accepted_errors(world, organization, minute) for minute in minute_stats)
-    # Errors come from the simulated site's failed requests, and from envelopes that clients have sent.
-    received = sum(
-        minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats
-    )
+    if "span" in request.query.get("category", []):
+        received = sum(minute.requests for minute in minute_stats)
+        accepted = round(received * (1 - world.settings("sentry")["dropped_span_percent"] / 100))
+    else:
+        accepted = sum(count_accepted_errors(world, organization, minute) for minute in minute_stats)
+        # Errors come from the simulated site's failed requests, and from envelopes that clients have sent.
+        received = sum(
+            minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats
+        )
     outcomes = {"accepted": accepted}
     if dropped := received - accepted:
         outcomes["rate_limited"] = dropped
@@ -115,7 +123,7 @@ def _require_dataset(world: World, request: Request, organization: str) -> str:
 
 
 def _count_events(world: World, organization: str, dataset: str, search: str, minute: MinuteStats) -> float:
-    """Count a minute's events that match the search. Only `span.status` filters are supported."""
+    """Count a minute's events that match the search. Only filters on the status are supported."""
     settings = world.settings("sentry")
     if dataset == "errors":
         return count_accepted_errors(world, organization, minute)
@@ -123,8 +131,21 @@ def _count_events(world: World, organization: str, dataset: str, search: str, mi
         return 0
     if "span.status" in search and not settings["statuses"]:  # "statuses" is whether spans report a status
         return 0
-    selects_failures = "!span.status:[ok,cancelled,unknown]" in search
-    return minute.failures if selects_failures else minute.requests
+    client_errors = min(minute.requests * settings["client_error_percent"] / 100, minute.requests - minute.failures)
+    counts = {
+        ("ok", "200"): minute.requests - minute.failures - client_errors,
+        ("not_found", ""): client_errors / 2,  # from an older SDK
+        ("error", "404"): client_errors / 2,
+        ("internal_error", "500"): minute.failures,
+    }
+    excluded_statuses = ",".join(re.findall(r"!span\.status:\[(.*?)\]", search)).split(",")
+    excluded_code_prefixes = tuple(re.findall(r"!span\.status_code:(\d+)\*", search))
+    matches = sum(
+        count
+        for (status, code), count in counts.items()
+        if status not in excluded_statuses and not code.startswith(excluded_code_prefixes)
+    )
+    return float(round(matches * (1 - settings["dropped_span_percent"] / 100)))
 
 
 def _get_field_value(field: str, total: float, p95: float | None) -> float | None:

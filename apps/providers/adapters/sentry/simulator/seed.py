@@ -21,6 +21,9 @@ def build_initial_state(epoch: float) -> State:
     return {
         "simulation": default_settings(
             dropped_percent=0,  # of error events
+            dropped_span_percent=0,
+            client_error_percent=3,  # of requests
+            sample_rate=1.0,  # of traces
             incomplete_minutes=1,  # how much recent data is marked as incomplete
             traces=True,  # whether tracing is enabled
             statuses=True,  # whether spans report a status
