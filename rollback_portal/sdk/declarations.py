@@ -174,7 +174,8 @@ class Check:
     """A read-only verification that a provider offers. Times are in seconds.
 
     With a `unit`, it is a metric check and also accepts `METRIC_PARAMETERS`. `resolution_seconds` is the source's
-    finest window; shorter windows are rejected instead of approximated.
+    finest window; shorter windows are rejected instead of approximated. `delay_seconds` is how long the source
+    may take to report that window after a change; a step's timeout starts after it.
 
     With `counts`, it returns row counts, which a run compares with a baseline taken before its first change.
     """
@@ -186,6 +187,7 @@ class Check:
     resolution_seconds: float = 0.0
     counts: bool = False
     roles: tuple[str, ...] = ()  # see `Action.roles`
+    delay_seconds: float = 60.0
 
     @property
     def is_metric(self) -> bool:

@@ -45,7 +45,8 @@ def is_windowed(planned_step: PlannedStep) -> bool:
 
 def get_first_reading_at(planned_step: PlannedStep, since: datetime) -> datetime:
     """Return when the metric first has enough data from after the change at `since`."""
-    return since + timedelta(minutes=_get_min_window(planned_step) + 1)
+    declaration = planned_step.provider.get_check(planned_step.check_call.action)
+    return since + timedelta(minutes=_get_min_window(planned_step), seconds=declaration.delay_seconds)
 
 
 def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: datetime, now: datetime) -> CheckResult:

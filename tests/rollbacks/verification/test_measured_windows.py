@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.providers.registry import get_provider
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.verification.measured_window import examine_since
+from apps.rollbacks.verification.measured_window import examine_since, get_first_reading_at
 from apps.rollbacks.verification.provider_checks import to_verification
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 from tests.providers.foreign import LOSS_SHARE, FakeVendor, running_vendor
@@ -78,3 +78,10 @@ def test_window_that_the_source_widens_is_used_once_it_fits(
 @pytest.mark.parametrize(("passed", "status"), [(True, "not_yet"), (False, "violated")])
 def test_incomplete_result_can_fail_a_step_but_not_pass_it(passed: bool, status: str) -> None:
     assert to_verification(CheckResult(passed, "", incomplete_reason="Events were dropped.")).status == status
+
+
+@pytest.mark.parametrize(("provider", "seconds"), [("sentry", 210), ("datadog", 180), ("prometheus", 240)])
+def test_timeout_starts_after_the_delay_of_the_source(provider: str, seconds: int) -> None:
+    check = {"name": "latency_p95", "unit": "ms", "parameters": {"below": 1, "window_minutes": 5}}
+    planned_step, now = PlannedStep({"kind": "check", "provider": provider, "check": check}), timezone.now()
+    assert get_first_reading_at(planned_step, now) == now + timedelta(seconds=seconds)

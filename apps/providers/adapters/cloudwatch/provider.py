@@ -42,9 +42,12 @@ METRIC_PARAMETERS = (
     Parameter("dimensions", "Dimensions", required=False, help="All of the metric's dimensions: QueueName=orders."),
     Parameter("statistic", "Statistic", "choice", required=False, help="Defaults to Average.", choices=STATISTICS),
 )
+DELAY_SECONDS = 120  # until the first minute after a change is complete
 CHECKS = {
-    Check("error_rate", "Error rate", (), "%", client.MINUTE): checks.measure_error_rate,
-    Check("latency_p95", "p95 latency", (), "ms", client.MINUTE): checks.measure_latency_p95,
+    Check("error_rate", "Error rate", (), "%", client.MINUTE, delay_seconds=DELAY_SECONDS): checks.measure_error_rate,
+    Check(
+        "latency_p95", "p95 latency", (), "ms", client.MINUTE, delay_seconds=DELAY_SECONDS
+    ): checks.measure_latency_p95,
     Check("value", "Metric", METRIC_PARAMETERS, "units", client.MINUTE): checks.measure_metric,
     Check("alarms_ok", "Alarms are OK", (Parameter("alarms", "Alarm names", "list"),)): checks.check_alarms,
 }

@@ -46,9 +46,12 @@ EVENT = Action(
 QUERY = Parameter(
     "query", "Metric query", help="Must return a single series, for example avg:system.cpu.user{service:shop}."
 )
+DELAY_SECONDS = 120  # until the first minute after a change is complete
 CHECKS = {
-    Check("error_rate", "Error rate", (), "%", 60): measurements.measure_error_rate,
-    Check("latency_p95", "Peak p95 latency", (), "ms", 60): measurements.measure_latency_p95,
+    Check("error_rate", "Error rate", (), "%", 60, delay_seconds=DELAY_SECONDS): measurements.measure_error_rate,
+    Check(
+        "latency_p95", "Peak p95 latency", (), "ms", 60, delay_seconds=DELAY_SECONDS
+    ): measurements.measure_latency_p95,
     Check(
         "value",
         "Metric",

@@ -18,10 +18,13 @@ QUERY_PARAMETER = Parameter(
     "query", "Expression", help="A PromQL expression that returns a single number. Use $window for the time range."
 )
 RESOLUTION_SECONDS = 60.0  # the default scrape interval; the built-in checks widen the window for a longer one
+DELAY_SECONDS = 180  # enough for a two-minute scrape interval
 CHECKS = {
-    Check("error_rate", "Error rate", (SELECTOR_PARAMETER,), "%", RESOLUTION_SECONDS): measurements.measure_error_rate,
     Check(
-        "latency_p95", "p95 latency", (SELECTOR_PARAMETER,), "ms", RESOLUTION_SECONDS
+        "error_rate", "Error rate", (SELECTOR_PARAMETER,), "%", RESOLUTION_SECONDS, delay_seconds=DELAY_SECONDS
+    ): measurements.measure_error_rate,
+    Check(
+        "latency_p95", "p95 latency", (SELECTOR_PARAMETER,), "ms", RESOLUTION_SECONDS, delay_seconds=DELAY_SECONDS
     ): measurements.measure_latency_p95,
     Check("value", "Expression", (QUERY_PARAMETER,), "units", RESOLUTION_SECONDS): measurements.measure_expression,
 }

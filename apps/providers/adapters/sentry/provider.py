@@ -71,12 +71,17 @@ DEPLOY = Action(
     timeout_seconds=30,
     settle_seconds=2,
 )
+DELAY_SECONDS = 150  # until the first bucket after a change is complete
 CHECKS: dict[Check, preflight.Measure] = {
     Check(
-        "error_events", "Errors", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "events", 60
+        "error_events", "Errors", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "events", 60, delay_seconds=DELAY_SECONDS
     ): error_counts.measure_error_count,
-    Check("error_rate", "Error rate", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "%", 60): traces.measure_error_rate,
-    Check("latency_p95", "p95 latency", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "ms", 60): traces.measure_latency_p95,
+    Check(
+        "error_rate", "Error rate", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "%", 60, delay_seconds=DELAY_SECONDS
+    ): traces.measure_error_rate,
+    Check(
+        "latency_p95", "p95 latency", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "ms", 60, delay_seconds=DELAY_SECONDS
+    ): traces.measure_latency_p95,
     Check(
         "crash_free_sessions",
         "Crash-free sessions",
