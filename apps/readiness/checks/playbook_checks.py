@@ -120,7 +120,7 @@ def _is_healthy_and_settled(context: CheckContext) -> bool:
     """Return whether the live release is healthy, with no rollout, warm-up, incident or rollback in progress."""
     environment = context.environment
     live = environment.live
-    if live is None or live.good is False or live.verification_state == VerificationState.FAILED:
+    if live is None or live.good is False or live.has_failed_verification:
         return False
     if environment.desired_id or environment.stuck_reason or environment.live_problem:
         return False
@@ -131,8 +131,7 @@ def _is_healthy_and_settled(context: CheckContext) -> bool:
         return False  # recent samples may be of the previous release, and the verdict causes another evaluation
 
     health_state = get_health(environment, context.now).state
-    is_verified = live.verification_state == VerificationState.VERIFIED
-    is_healthy = health_state == "in_order" or (health_state == "unmeasured" and is_verified)
+    is_healthy = health_state == "in_order" or (health_state == "unmeasured" and live.has_passed_verification)
     return (
         is_healthy
         and not Incident.objects.active().affecting(environment).exists()
