@@ -87,7 +87,7 @@ def _check_release_scope(organisation_payload: object) -> Finding:
 
 def _check_measurements(access: ConnectionConfig, checks: Mapping[Check, Measure]) -> list[Finding]:
     """Read each metric that release verification uses, over its shortest window."""
-    findings = []
+    findings: list[Finding] = []
     for check, measure in checks.items():
         if check.name not in ADVICE_BY_CHECK:
             continue
