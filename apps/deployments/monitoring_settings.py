@@ -13,6 +13,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.name_lists import split_lines
 from apps.deployments.models import Environment
 from apps.deployments.monitoring import (
+    DEFAULT_ERROR_THRESHOLD_PERCENT,
     MAX_INTERVAL_SECONDS,
     MAX_PATH_LENGTH,
     MAX_PATHS,
@@ -24,6 +25,7 @@ from apps.deployments.monitoring import (
 from apps.deployments.monitoring_models import MonitoringHeaders
 from apps.deployments.validation import HEADER_NAME_RE, clean_name
 from apps.providers import encryption
+from apps.providers.runners.job_waiter import borrow_connection
 from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
 
 PATHS_FIELD, HEADERS_FIELD = "monitoring.paths", "monitoring.headers"
@@ -40,14 +42,26 @@ PATH_SEPARATOR_RE = re.compile(r"[,;]? (?=/|https?://)")  # several paths on one
 
 @dataclass(frozen=True)
 class SecretHeaders:
-    """Request headers that only `origin` may receive."""
+    """Request headers that only `origin` may receive. `problem` says why stored ones could not be read."""
 
     origin: str = ""
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
+    problem: str = ""
 
-    def for_url(self, url: str) -> Mapping[str, str]:
-        """Return the headers to send with a request for the URL."""
-        return self.values if self.values and self.origin and get_origin(url) == self.origin else {}
+    def applies_to(self, url: str) -> bool:
+        return bool(self.origin) and get_origin(url) == self.origin
+
+    @property
+    def secrets(self) -> tuple[str, ...]:
+        """What to redact: each value, its token without a scheme such as "Bearer", and each cookie's value."""
+        secrets = {part for value in self.values.values() for part in (value, value.split()[-1])}
+        for name, value in self.values.items():
+            if name.lower() == "cookie":
+                secrets.update(cookie.partition("=")[2].strip() for cookie in value.split(";"))
+        return tuple(sorted(secrets, key=len, reverse=True))
+
+
+NO_HEADERS = SecretHeaders()
 
 
 def get_origin(url: str) -> str:
@@ -60,13 +74,18 @@ def get_origin(url: str) -> str:
 
 
 def load_headers(environment: Environment) -> SecretHeaders:
-    """Return the stored secret headers. No query if there are none. Raises DecryptionError, EncryptionKeysError."""
+    """Return the stored secret headers. Runs no query if there are none."""
     if not environment.monitoring.header_names:
-        return SecretHeaders()
-    row = MonitoringHeaders.objects.filter(environment=environment).first()
+        return NO_HEADERS
+    with borrow_connection():  # checks can run in threads of their own
+        row = MonitoringHeaders.objects.filter(environment=environment).first()
     if row is None:  # removed since the environment was loaded
-        return SecretHeaders()
-    stored = encryption.decrypt(row.ciphertext, row.encryption_context)
+        return NO_HEADERS
+    try:
+        stored = encryption.decrypt(row.ciphertext, row.encryption_context)
+    except (encryption.DecryptionError, encryption.EncryptionKeysError):
+        problem = "Could not decrypt the secret headers. Restore the key in ENCRYPTION_KEYS, or enter them again."
+        return SecretHeaders(get_origin(environment.public_url), problem=problem)
     return SecretHeaders(stored["origin"], stored["values"])
 
 
@@ -93,6 +112,16 @@ def save_monitoring(environment: Environment, change: MonitoringChange, *, old_u
         environment.error_limit_percent = new.error_threshold_percent
         environment.save(update_fields=["probe", "error_limit_percent"])
     return changes
+
+
+def describe_monitoring(monitoring: Monitoring) -> str:
+    """Describe the settings other than the paths: the error threshold, and any that is not the default."""
+    others = replace(monitoring, paths=(), error_threshold_percent=DEFAULT_ERROR_THRESHOLD_PERCENT)
+    descriptions = [f"error threshold {monitoring.error_threshold_percent:g}%"]
+    descriptions += _describe_differences(Monitoring(), others)
+    if monitoring.header_names:
+        descriptions.append(f"secret headers ({', '.join(monitoring.header_names)})")
+    return ", ".join(descriptions)
 
 
 def apply_change(monitoring: Monitoring, change: MonitoringChange, public_url: str) -> Monitoring:
@@ -139,7 +168,7 @@ def clean_headers(headers: Mapping[str, str], public_url: str) -> SecretHeaders:
                 f"A header value must be 1 to {MAX_HEADER_VALUE_LENGTH:,} printable ASCII characters.",
                 field=HEADERS_FIELD,
             )
-    return SecretHeaders(get_origin(public_url), values)
+    return SecretHeaders(get_origin(public_url), values) if values else NO_HEADERS
 
 
 def _clean_path(entry: str, public_url: str) -> str:

@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from datetime import timedelta
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
+from django.db.models.functions import Now
 
 from apps.accounts.models import Token
 from apps.approvals.models import Vote
@@ -17,9 +18,11 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import MONITORING_SOURCE
+from apps.deployments.verification import PUBLIC_URL_SOURCE
 from apps.detection.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.measurement import get_counted_reports
-from apps.detection.models import Watch
+from apps.detection.models import PreApproval, Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState
 from apps.health.metrics import METRIC_ROLES
 from apps.health.source_changes import match_connection_changes
@@ -98,7 +101,10 @@ def _list_trigger_editors(environment: Environment, trigger: Trigger) -> Iterabl
 
 
 def _list_recent_editors(environment: Environment, roles: Iterable[str]) -> Iterable[UUID | None]:
-    """Return who recently changed the environment, or its connections with these roles."""
+    """Return who recently changed the environment, or its connections with these roles.
+
+    Also includes everyone whose change suspended a current pre-approval, however long ago that was.
+    """
     subject_filter = Q(
         subject_kind="environment",
         subject_id=str(environment.pk),
@@ -111,7 +117,13 @@ def _list_recent_editors(environment: Environment, roles: Iterable[str]) -> Iter
         )
         subject_filter |= match_connection_changes(connection_id)
     change_events = Event.objects.filter(subject_filter, organisation_id=environment.organisation_id)
-    return change_events.filter(recorded_at__gt=database_now() - CHANGE_LOOKBACK).values_list("actor", flat=True)
+    is_recent = Q(recorded_at__gt=database_now() - CHANGE_LOOKBACK)
+    pre_approvals = PreApproval.objects.filter(watch__environment=environment, ended_at=None, until__gt=Now())
+    suspended_pre_approval = Q(
+        Exists(pre_approvals.filter(approval_request__requested_at__lt=OuterRef("recorded_at"))),
+        details__sources__has_any_keys=[MONITORING_SOURCE, PUBLIC_URL_SOURCE],
+    )
+    return change_events.filter(is_recent | suspended_pre_approval).values_list("actor", flat=True)
 
 
 def _list_sole_publisher(revision: Revision) -> Iterable[UUID | None]:

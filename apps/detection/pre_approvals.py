@@ -3,6 +3,9 @@
 A pre-approval covers either a watch or a drill schedule. The approvers are those that the rules require for a start in
 the environment. It expires, and anyone who may approve, propose or freeze there can end it immediately. Postgres checks
 every start against it (`check_pre_approval`).
+
+Whoever chooses what is measured can make a healthy release look broken, at any later time. A watch's pre-approval
+therefore applies only to the monitoring settings that its approvers saw.
 """
 
 from __future__ import annotations
@@ -30,9 +33,11 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments.models import Environment
+from apps.deployments.monitoring_settings import describe_monitoring
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
+from apps.health.definition import list_paths
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
@@ -50,6 +55,9 @@ MAX_DAYS = 31
 MIN_INTERVAL_MINUTES, MAX_INTERVAL_MINUTES = 10, 7 * 24 * 60
 REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
 NOT_COVERED_SQLSTATE = "RG017"
+MONITORING_CHANGED_REASON = (
+    "The monitoring settings, the public URL or the version endpoint changed after the pre-approval was requested."
+)
 
 
 @transaction.atomic
@@ -100,6 +108,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             "until": until.isoformat(),
             "every_minutes": every_minutes,
             "covers_verification": True,  # a failed release verification may also start it
+            "monitoring_revision": watch.environment.monitoring_revision,
         },
         causes=conflict_of_interest.find_watch_authors(watch),  # these people do not count as the second approver
         **build_request_options(evaluate_policy(watch)),
@@ -112,6 +121,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         every_minutes=every_minutes,
         until=until,
         covers_verification=True,
+        monitoring_revision=watch.environment.monitoring_revision,
     )
 
 
@@ -162,6 +172,11 @@ def find_in_force(watch: Watch) -> PreApproval | None:
     if not may(requester, PROPOSE, watch.environment):  # nothing can be proposed on their behalf
         return None
     return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
+
+
+def covers_monitoring(pre_approval: PreApproval, environment: Environment) -> bool:
+    """Return True if what the environment measures has not changed since the pre-approval was requested."""
+    return pre_approval.monitoring_revision == environment.monitoring_revision
 
 
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
@@ -219,6 +234,9 @@ def start_rollback(proposal: Proposal) -> None:
         raise ApplicationError("A rollback has already run for this incident.")
     if rollback.revision.playbook.file_deleted_at:
         raise ApplicationError("The playbook was deleted in Git.")
+    environment = Environment.objects.get(pk=rollback.environment_id)  # it may have changed since the poll began
+    if not covers_monitoring(pre_approval, environment):
+        raise ApplicationError(MONITORING_CHANGED_REASON)
     _check_other_incidents(rollback)
     grant_start(rollback, pre_approval)
 
@@ -277,6 +295,7 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
         triggers.append("a release fails verification")
     return [
         Fact("Triggers", "; ".join(triggers)),
+        Fact("Monitoring", _describe_monitoring(pre_approval)),
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only (currently published)"),
         Fact("Frequency", f"Once per release, and at most once every {pre_approval.every_minutes} minutes"),
         Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
@@ -286,6 +305,16 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
             "to accept. Normal approval is then required.",
         ),
     ]
+
+
+def _describe_monitoring(pre_approval: PreApproval) -> str:
+    environment = pre_approval.approval_request.environment
+    assert environment is not None
+    if not covers_monitoring(pre_approval, environment):
+        return f"{MONITORING_CHANGED_REASON} It starts no rollback."
+    pages = f"{' '.join(list_paths(environment))} at {environment.public_url}"
+    settings = describe_monitoring(environment.monitoring)
+    return f"{pages if environment.public_url else 'No public URL'}, {settings}. A change suspends the pre-approval."
 
 
 def _close_stale_or_raise(existing: PreApproval, published: Revision) -> None:

@@ -154,8 +154,8 @@ def _build_summary(
     is_pre_approved = state == "armed"  # granted, unexpired and for the published revision
     start_blocker = _get_playbook_warning(watch)  # why no rollback can start automatically, or ""
     if pre_approval and is_pre_approved and not start_blocker:
-        # The playbook is usable, but the requester or an approver may have lost their permission since.
-        start_blocker = _get_participant_warning(watch, pre_approval, ineligible_approvers)
+        # The playbook is usable, but the monitoring settings or a participant's permissions may have changed.
+        start_blocker = _get_pre_approval_warning(watch, pre_approval, ineligible_approvers)
     warnings = (start_blocker, _get_owner_warning(watch))
     return WatchSummary(
         watch=watch,
@@ -178,8 +178,10 @@ def _get_playbook_warning(watch: Watch) -> str:
     return ""
 
 
-def _get_participant_warning(watch: Watch, pre_approval: PreApproval, ineligible_approvers: Mapping[UUID, str]) -> str:
+def _get_pre_approval_warning(watch: Watch, pre_approval: PreApproval, ineligible_approvers: Mapping[UUID, str]) -> str:
     advice = "Revoke the pre-approval and request a new one."
+    if not pre_approvals.covers_monitoring(pre_approval, watch.environment):
+        return f"{pre_approvals.MONITORING_CHANGED_REASON} {advice}"
     requester = pre_approval.approval_request.requester
     if not may(requester, PROPOSE, watch.environment):
         return f"The requester, {requester.name_with_status}, can no longer propose rollbacks here. {advice}"

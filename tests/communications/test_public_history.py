@@ -14,7 +14,7 @@ from apps.communications.status_page.check_summaries import summarise_checks
 from apps.communications.status_page.uptime import list_histories
 from apps.communications.updates.lifecycle import post_update
 from apps.communications.updates.resolution import post_resolution
-from apps.deployments import lifecycle
+from apps.deployments.lifecycle import change_environment
 from apps.deployments.monitoring import MonitoringChange
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
@@ -175,11 +175,12 @@ def test_check_summaries_outlive_probe_rounds(environment):
 
 
 def test_new_error_threshold_does_not_rewrite_past_days(open_status_page, environment):
-    create_probe_round(environment, failures=1, seconds_ago=2 * DAY.total_seconds())
-    summarise_checks()
+    create_summaries(environment, [1, 2], failures=5)
     day_counts = get_history(open_status_page).day_counts
 
-    lifecycle.change_environment(environment, by=SYSTEM, monitoring=MonitoringChange(error_threshold_percent=50))
-    summarise_checks()
+    change_environment(environment, by=SYSTEM, monitoring=MonitoringChange(error_threshold_percent=50))
 
     assert get_history(open_status_page).day_counts == day_counts
+    create_probe_round(environment, failures=1, seconds_ago=0)
+    summarise_checks()
+    assert DailyCheckSummary.objects.latest("date").error_threshold_percent == 50

@@ -10,9 +10,11 @@ from apps.deployments.monitoring_models import MonitoringHeaders
 from apps.deployments.monitoring_settings import clean_paths, load_headers
 from apps.providers.connections import key_rotation
 from apps.timeline.models import Event
-from tests.deployments.conftest import make_api_client
+from tests.deployments.conftest import make_api_client, make_browser
+from tests.providers.factories import ConnectionFactory
 
 ENVIRONMENTS_PATH = "/api/v1/services/portal/environments"
+FORM_PATH = "/services/portal/production/change/"
 SITE = "https://shop.example.com"
 SECRET = "bypass-4f53cda18c2b"
 DEFAULTS = {
@@ -147,9 +149,10 @@ def test_headers_are_encrypted_and_survive_key_rotation(production, patch, setti
     production.refresh_from_db()
     assert SECRET not in f"{response.content} {list_changes()} {production.probe} {MonitoringHeaders.objects.values()}"
     headers = load_headers(production)
-    assert headers.for_url(f"{SITE}:443/cart") == {"X-Bypass": SECRET}
+    assert headers.values == {"X-Bypass": SECRET}
+    assert headers.applies_to(f"{SITE}:443/cart")
     for url in ("http://shop.example.com/", "https://www.shop.example.com/", f"{SITE}:8443/", f"{SITE}@other.example/"):
-        assert not headers.for_url(url)
+        assert not headers.applies_to(url)
 
 
 def test_headers_are_removed_on_request_or_with_another_origin(patch):
@@ -162,3 +165,49 @@ def test_headers_are_removed_on_request_or_with_another_origin(patch):
     patch(monitoring={"headers": {"X-Bypass": SECRET}})
     assert patch(monitoring={"headers": {}}).json()["monitoring"]["header_names"] == []
     assert not MonitoringHeaders.objects.exists()
+
+
+def test_form_saves_settings_and_never_shows_a_header_value(production, ada):
+    browser = make_browser(ada)
+    fields = {
+        "public_url": SITE,
+        "monitoring_paths": f"cart\r\n{SITE}/search?q=a",
+        "monitoring_continuous": "False",
+        "monitoring_error_threshold_percent": "0.1234567",
+        "monitoring_headers": f"Authorization: Bearer {SECRET}",
+    }
+    for invalid in ({"monitoring_paths": "//other.example"}, {"monitoring_interval_seconds": "nan"}):
+        page = browser.post(FORM_PATH, fields | invalid)
+        assert list(page.context["form"].errors) == list(invalid)
+        assert SECRET not in page.text
+        assert "Enter them again" in page.text
+
+    assert browser.post(FORM_PATH, fields).status_code == 302
+
+    production.refresh_from_db()
+    assert (production.monitoring.paths, production.monitoring.is_continuous) == (("/cart", "/search?q=a"), False)
+    assert load_headers(production).values == {"Authorization": f"Bearer {SECRET}"}
+    page = browser.get(FORM_PATH)
+    assert SECRET not in page.text
+    shown_values = {field.name: field.value() for field in page.context["form"] if field.value() is not None}
+    for unchanged in (shown_values, {"public_url": SITE}):
+        assert browser.post(FORM_PATH, unchanged).status_code == 302
+    assert len(list_changes()) == 1
+
+    page = browser.post(FORM_PATH, {"public_url": "https://other.example.com"}, follow=True)
+    assert "The secret headers were removed, because the public URL has another origin." in page.text
+
+
+def test_pages_suggest_paths_and_a_schedule_for_a_database_that_scales_to_zero(production, ada, patch, simulators):
+    browser = make_browser(ada)
+    patch(public_url=SITE)
+    assert "data-no-paths" in browser.get("/services/portal/").text
+    assert "data-scales-to-zero" not in browser.get(FORM_PATH).text
+
+    database = ConnectionFactory(organisation=production.organisation, provider="neon", simulators=simulators)
+    production.connections.create(organisation=production.organisation, role="database", connection=database)
+    assert "data-scales-to-zero" in browser.get(FORM_PATH).text
+
+    patch(monitoring={"paths": ["/cart"], "continuous": False})
+    assert "data-scales-to-zero" not in browser.get(FORM_PATH).text
+    assert "data-no-paths" not in browser.get("/services/portal/").text
