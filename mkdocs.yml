@@ -83,6 +83,7 @@ nav:
           - how-to/deploy-gate.md
           - how-to/schedule-freezes.md
           - how-to/version-endpoint.md
+          - how-to/synthetic-checks.md
           - how-to/verify-releases.md
           - how-to/readiness.md
           - how-to/status-page.md

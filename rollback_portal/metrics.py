@@ -26,7 +26,7 @@ from prometheus_client.registry import Collector
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.checks.models import Probe
+from apps.checks.probe import IS_CONTINUOUS, get_due_probes
 from apps.checks.probe_interval import measure_intervals
 from apps.communications.models import Notification
 from apps.core.clock import database_now
@@ -144,7 +144,8 @@ def _collect_database_metrics() -> Iterator[Metric]:
 
 def _collect_probe_gauges(now: datetime) -> Iterator[Metric]:
     """Yield gauges for how far the synthetic checks are behind schedule."""
-    oldest_probe_due_at = Probe.objects.filter(next_at__lt=now).aggregate(at=Min("next_at"))["at"]
+    # A paused check keeps its old due time, so it would look hours late when it resumes.
+    oldest_probe_due_at = get_due_probes(now).filter(IS_CONTINUOUS).aggregate(at=Min("next_at"))["at"]
     yield _build_age_gauge(
         "portal_probe_late_seconds", "Delay of the most overdue synthetic check.", oldest_probe_due_at, now
     )

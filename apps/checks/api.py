@@ -1,4 +1,4 @@
-"""REST API for running a provider check on demand."""
+"""REST API for running a provider check or a monitoring test on demand."""
 
 from __future__ import annotations
 
@@ -11,6 +11,11 @@ from pydantic import Field
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.checks import manual_checks
+from apps.checks.monitoring_preview import PathOutcome, preview_monitoring
+from apps.deployments.api.lookup import get_environment_or_404
+from apps.deployments.api.monitoring import MonitoringSettingsChange
+from apps.deployments.monitoring import MonitoringChange
+from apps.health.responses import Responder
 from apps.providers import registry
 from apps.providers.models import Connection
 from rollback_portal.sdk.results import CheckResult
@@ -68,6 +73,55 @@ class CheckRunResponse(rest_api.ResponseSchema):
             delay_seconds=result.delay_seconds,
             incomplete_reason=result.incomplete_reason,
         )
+
+
+class NewMonitoringTest(rest_api.Body):
+    """Unsaved settings to test. Omitted ones are the environment's."""
+
+    public_url: str | None = None
+    monitoring: MonitoringSettingsChange | None = None
+
+
+class MonitoringTestPath(rest_api.ResponseSchema):
+    """The result of one request for a path, including its redirects."""
+
+    path: str
+    outcome: PathOutcome = Field(description="How the result would count for a release.")
+    status: int | None = Field(description="The last HTTP status. Null if there was no response.")
+    redirected_to: str = Field(description="The last redirect's target, without its query. Empty if there was none.")
+    duration_ms: int | None
+    responder: Responder | None = Field(description="Who answered. Null if there was no response.")
+    problem: str = Field(description="Why there was no response, or what is wrong with the redirects.")
+    advice: str = Field(description="What to do about the result. Empty if nothing.")
+
+
+class MonitoringTestResponse(rest_api.ResponseSchema):
+    """What each monitored path returned."""
+
+    paths: list[MonitoringTestPath]
+    warnings: list[str]
+    daily_requests: int | None = Field(description="Requests a day with these settings. Null unless `continuous`.")
+
+
+@router.post(
+    "/services/{slug}/environments/{name}/monitoring-tests",
+    response=MonitoringTestResponse,
+    summary="Test an environment's monitoring settings",
+    tags=["deployments"],
+)
+def create_monitoring_test(request: Request, slug: str, name: str, body: NewMonitoringTest) -> MonitoringTestResponse:
+    """Requests each path once and saves nothing. Requires the `admin` scope, and is rate limited.
+
+    Stored secret headers are not sent to a `public_url` with another origin.
+    """
+    rest_api.require_scope(request, rest_api.ADMIN)
+    preview = preview_monitoring(
+        get_environment_or_404(request, slug, name),
+        by=rest_api.get_actor(request),
+        change=body.monitoring.to_change() if body.monitoring else MonitoringChange(),
+        public_url=body.public_url,
+    )
+    return MonitoringTestResponse.model_validate(preview)
 
 
 @router.post("/connections/{id}/check-runs", response=CheckRunResponse, summary="Run a provider check")

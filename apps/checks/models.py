@@ -6,10 +6,15 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 
 
 class Probe(OrganisationRow):
-    """An environment's probe state: when it runs next, and whether the error rate was last above the threshold."""
+    """An environment's probe state: when it runs next, and whether the error rate was last above the threshold.
+
+    `monitoring_revision` is the environment's as of `rescheduled_at`. Earlier rounds may have had another interval.
+    """
 
     environment = TenantForeignKey("deployments.Environment", related_name="probes", on_delete=models.CASCADE)
     next_at = models.DateTimeField()
+    monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)
+    rescheduled_at = models.DateTimeField(null=True)
     failing = models.BooleanField(default=False)
 
     class Meta:

@@ -15,7 +15,7 @@ from operator import attrgetter
 from uuid import UUID
 
 from django.db import connection, transaction
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.checks import events
@@ -24,25 +24,27 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS
+from apps.deployments.monitoring_settings import load_headers
 from apps.deployments.production.live_sync import apply_url_reports
 from apps.deployments.runner_assignments import find_probe_route
 from apps.health import http, rounds, served_version
-from apps.health.definition import get_version_path, list_round_paths
-from apps.health.models import ProbeRound
+from apps.health.definition import list_requested_paths, list_round_paths
+from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.probing import PathResult, probe_paths
-from apps.incidents.models import Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.timeline.audit_log import SYSTEM, record_event
 
-DEFAULT_INTERVAL_SECONDS = 10.0
-MIN_INTERVAL_SECONDS = 2.0
 # SQL expression for the probe interval of environment row `e`. Tolerates any value in the JSON field.
-INTERVAL_SQL = f"""least(3600, greatest({MIN_INTERVAL_SECONDS},
+INTERVAL_SQL = f"""least({MAX_INTERVAL_SECONDS}, greatest({MIN_INTERVAL_SECONDS},
     CASE WHEN jsonb_typeof(e.probe->'every_seconds') = 'number'
              THEN (e.probe->>'every_seconds')::float ELSE {DEFAULT_INTERVAL_SECONDS} END))"""
 BATCH_WINDOW_SECONDS = 0.5  # rounds ending in this window are stored together
 TYPICAL_INTERVAL = timedelta(minutes=1)  # how long a failed round is expected to wait for its next attempt
 MAX_ROUNDS_IN_FLIGHT = 2 * http.MAX_CONCURRENT_REQUESTS  # per process; the rest are left to other workers
 ERROR_RATE_WINDOW = timedelta(seconds=60)  # threshold crossings are evaluated over this window
+FOLLOW_UP_PERIOD = timedelta(minutes=15)  # how long checks that are not continuous go on after a release
+IS_CONTINUOUS = ~Q(environment__probe__contains={"continuous": False})
 
 
 @dataclass(frozen=True, eq=False)
@@ -66,15 +68,32 @@ class PendingRound:
 def get_due_probes(now: datetime | None = None) -> QuerySet[Probe]:
     """Return the probes that are due for a round."""
     due = Probe.objects.filter(next_at__lte=now or Now(), environment__archived_at=None)
-    return due.exclude(environment__public_url="")
+    return due.filter(IS_CONTINUOUS | _match_release_or_incident(now)).exclude(environment__public_url="")
 
 
-def get_unprobed_environments() -> QuerySet[Environment]:
-    """Return the environments that have a public URL but no probe yet."""
-    return Environment.objects.filter(probes=None).exclude(public_url="")
+def _match_release_or_incident(now: datetime | None) -> Q:
+    """Match the probes of environments with a rollout, a current or recent verification, or an open incident."""
+    since = (now or Now()) - FOLLOW_UP_PERIOD
+    observations = ReleaseObservation.objects.filter(
+        Q(finished_at=None) | Q(finished_at__gt=since), live_period__environment=OuterRef("environment")
+    )
+    incidents = Incident.objects.active()
+    return (
+        Q(environment__desired__isnull=False)
+        | Q(environment__live_since__gt=since)
+        | Q(Exists(observations))
+        | Q(environment__in=incidents.values("environment"))
+        | Q(environment__in=AffectedEnvironment.objects.filter(incident__in=incidents).values("environment"))
+    )
 
 
-@periodic_task("run external probes", interval_seconds=2, due=[get_due_probes, get_unprobed_environments])
+def get_unscheduled_environments() -> QuerySet[Environment]:
+    """Return the environments that have a public URL, but no probe for their current monitoring settings."""
+    probes = Probe.objects.filter(environment=OuterRef("pk"), monitoring_revision=OuterRef("monitoring_revision"))
+    return Environment.objects.filter(~Exists(probes)).exclude(public_url="")
+
+
+@periodic_task("run external probes", interval_seconds=2, due=[get_due_probes, get_unscheduled_environments])
 def run_due_probes() -> int:
     """Send a round of probe requests to every environment that is due, and return the number of rounds stored.
 
@@ -111,7 +130,7 @@ def _start_due_rounds(executor: Executor, limit: int) -> list[PendingRound]:
 
 def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
     """Claim the environments that are due for a probe, most overdue first, so that no other process probes them."""
-    _create_missing_probes(now)
+    _schedule_probes(now)
     claimed_ids = _claim_environment_ids(now, limit)
     if not claimed_ids:
         return []
@@ -141,27 +160,31 @@ def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
     return claimed_ids
 
 
-def _create_missing_probes(now: datetime) -> None:
+def _schedule_probes(now: datetime) -> None:
+    """Create the missing probes, and make those due whose settings changed, because the interval may be shorter."""
+    environments = list(get_unscheduled_environments().values_list("pk", "organisation_id", "monitoring_revision"))
     probes = [
-        Probe(organisation_id=organisation_id, environment_id=pk, next_at=now)
-        for pk, organisation_id in get_unprobed_environments().values_list("pk", "organisation_id")
+        Probe(organisation_id=organisation_id, environment_id=pk, next_at=now, monitoring_revision=revision)
+        for pk, organisation_id, revision in environments
     ]
     Probe.objects.bulk_create(probes, ignore_conflicts=True)
+    for pk, _, revision in environments:
+        if revision:
+            outdated = Probe.objects.filter(environment=pk).exclude(monitoring_revision=revision)
+            outdated.update(monitoring_revision=revision, next_at=now, rescheduled_at=now)
 
 
 def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:
     """Start one round of requests: the environment's paths, plus its version endpoint unless already included."""
-    paths = list_round_paths(environment)
-    probe_count = len(paths)
-    if (version_path := get_version_path(environment)) and version_path not in paths:
-        paths.append(version_path)
+    paths = list_requested_paths(environment)
+    headers = load_headers(environment)
 
     # If the environment is hosted through a runner (a remote agent), that sends all the requests as one job.
     has_runner = any(link.connection.runner_id for link in environment.connections.all())  # prefetched
     runner_route = find_probe_route(environment) if has_runner else None
     batches = [paths] if runner_route else [[path] for path in paths]
-    futures = [executor.submit(probe_paths, environment, runner_route, batch) for batch in batches]
-    return PendingRound(environment, now, futures, probe_count)
+    futures = [executor.submit(probe_paths, environment, runner_route, batch, headers) for batch in batches]
+    return PendingRound(environment, now, futures, probe_count=len(list_round_paths(environment)))
 
 
 def _store_rounds(finished: Sequence[PendingRound]) -> list[ProbeRound]:

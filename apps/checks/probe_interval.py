@@ -21,14 +21,16 @@ TOLERANCE_SECONDS = 1.0
 MEASURE_INTERVALS_SQL = f"""
 SELECT e.id, {INTERVAL_SQL},
        CASE WHEN silence > %(stall_factor)s * {INTERVAL_SQL} THEN silence ELSE seconds END
-  FROM deployments_environment e CROSS JOIN LATERAL (
+  FROM deployments_environment e LEFT JOIN checks_probe p ON p.environment_id = e.id CROSS JOIN LATERAL (
     SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM newer - at)) AS seconds,
            extract(epoch FROM now() - max(newer)) AS silence
       FROM (SELECT at, lag(at) OVER (ORDER BY at DESC) AS newer FROM
-             (SELECT at FROM checks_proberound WHERE environment_id = e.id
+             (SELECT at FROM checks_proberound
+               WHERE environment_id = e.id AND at >= coalesce(p.rescheduled_at, '-infinity')
                ORDER BY at DESC LIMIT %(rounds)s) newest) distances
      WHERE newer IS NOT NULL) gaps
  WHERE e.public_url <> '' AND e.archived_at IS NULL AND seconds IS NOT NULL
+   AND e.probe->'continuous' IS DISTINCT FROM 'false'
    AND (%(environment_ids)s::uuid[] IS NULL OR e.id = ANY(%(environment_ids)s))
 """  # nosec B608 # interpolates constants only
 
@@ -64,7 +66,8 @@ def describe_intervals(environments: Collection[Environment]) -> dict[UUID, str]
 def measure_intervals(environments: Collection[Environment] | None = None) -> dict[UUID, ProbeInterval]:
     """Return the configured and actual seconds between health probes, by environment ID, in one query.
 
-    Covers all environments by default, and omits those that were probed fewer than two times.
+    Covers all environments by default. Omits those whose checks are not continuous, or that were probed fewer than two
+    times with their current settings.
     """
     environment_ids = None if environments is None else [environment.pk for environment in environments]
     with connection.cursor() as cursor:

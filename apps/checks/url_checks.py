@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from apps.deployments.models import Environment
+from apps.deployments.monitoring_settings import load_headers
 from apps.deployments.runner_assignments import find_probe_route
 from apps.health.definition import build_url, list_round_paths
 from apps.health.http import ProbeResult, probe_url
@@ -95,10 +96,11 @@ def _check_response(
     if method not in ALLOWED_METHODS:
         return CheckResult(ok=False, message=f"Unsupported HTTP method for a check: {method}.", unreadable=True)
     expected_status = int(check.get("status") or 200)
+    headers = load_headers(environment)
     if method == "POST" or 300 <= expected_status < 400:
-        chain = RedirectChain([probe_url(url, route, method)])
+        chain = RedirectChain([probe_url(url, route, method, headers)])
     else:
-        chain = follow_url(url, route, method)
+        chain = follow_url(url, route, method, headers)
     response = chain.final.response
     if response is None:
         return _build_unreadable_result(replace(chain.final, error=chain.summary))

@@ -1,16 +1,56 @@
-"""Run a provider check from the connection page and show its result."""
+"""Run a provider check from the connection page, or test monitoring settings, and show the result."""
 
 from __future__ import annotations
 
+from django import forms
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, render
+from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_POST
 
 from apps.accounts.requests import Request
 from apps.checks.manual_checks import run_check
+from apps.checks.monitoring_preview import preview_monitoring
+from apps.deployments.models import Environment
+from apps.deployments.permissions import may_manage_services
+from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404
+from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers import permissions
 from apps.providers.views import connections
 from apps.providers.views.forms import ReplaceCredentialsForm, bind_check_form, call_with_form_errors
+
+
+class MonitoringTestForm(MonitoringForm):
+    """The fields of the environment form that decide what is requested."""
+
+    public_url = forms.CharField(label="Public URL", required=False, max_length=500)
+    serving_path = forms.CharField(label="Version endpoint", required=False, max_length=300)
+
+
+@require_POST
+@sensitive_post_parameters("monitoring_headers")
+def run_monitoring_test(request: Request, slug: str, name: str | None = None) -> HttpResponse:
+    """Request the paths with the form's unsaved values. Without `name`, the environment is new."""
+    may_manage_services(request.person).raise_if_denied()
+    service = get_service_or_404(request, slug)
+    environment = get_environment_or_404(request, slug, name) if name else Environment(service=service)
+    form = MonitoringTestForm(environment, request.POST)
+    preview = None
+    if form.is_valid():
+        submitted = {field: value for field, value in form.cleaned_data.items() if field in request.POST}
+        preview = call_with_form_errors(
+            form,
+            lambda: preview_monitoring(
+                environment,
+                by=request.person,
+                change=form.get_monitoring_change(),
+                public_url=submitted.get("public_url"),
+                version_path=submitted.get("serving_path"),
+            ),
+        )
+    is_fragment = request.headers.get("HX-Request") == "true"
+    template = "checks/_monitoring_test.html" if is_fragment else "checks/monitoring_test.html"
+    return render(request, template, {"form": form, "preview": preview}, status=200 if preview else 422)
 
 
 @require_POST

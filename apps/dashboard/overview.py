@@ -34,7 +34,7 @@ from apps.timeline.models import Visibility as Audience
 MAX_LISTED_INCIDENTS = 10
 MAX_LISTED_ENVIRONMENTS = PAGE_SIZE  # page 2 of the full list continues it
 INCIDENT_FIELDS = ("number", "title", "severity", "state", "started_at", "next_update_at", "service", "environment")
-ENVIRONMENT_FIELDS = ("name", "kind", "probe", "error_limit_percent", "live_since", "service__name")
+ENVIRONMENT_FIELDS = ("name", "kind", "public_url", "probe", "error_limit_percent", "live_since", "service__name")
 
 # An environment's rank in the list, most urgent first.
 UNHEALTHY, IN_INCIDENT, BAD_RELEASE, NOT_READY, AT_RISK, NORMAL = range(6)
@@ -111,7 +111,7 @@ class Overview:
         """All environments, most urgent first."""
         # Sorting is stable, so each sort takes precedence over those above it. False sorts before True.
         environments = sorted(self.environments.values(), key=lambda environment: str(environment).casefold())
-        environments.sort(key=lambda environment: self.health[environment.pk].state != "unmeasured")  # no recent data
+        environments.sort(key=lambda environment: not self.health[environment.pk].lacks_data)
         environments.sort(key=lambda environment: not environment.is_production)
         environments.sort(key=self._get_rank)  # the most serious kind of problem first
         environments.sort(key=self._has_production_problem, reverse=True)

@@ -12,6 +12,7 @@ DEFAULT_ERROR_THRESHOLD_PERCENT = 1.0
 MAX_WARM_UP_SECONDS = 3600
 MAX_PATHS = 10
 MAX_PATH_LENGTH = 300
+SECONDS_PER_DAY = 24 * 60 * 60
 MONITORING_SOURCE = "monitoring"  # in the `sources` of an audit event, if these settings changed
 
 
@@ -49,6 +50,11 @@ class Monitoring:
             requests_per_path=max(int(_get_number(probe, "times", 1)), 1),
             header_names=_get_strings(probe, "header_names"),
         )
+
+    @property
+    def rounds_per_day(self) -> int:
+        """How many rounds continuous checks send in a day."""
+        return round(SECONDS_PER_DAY / self.interval_seconds)
 
     def to_stored(self) -> dict[str, object]:
         """Return the value of `Environment.probe`. The error threshold has its own column."""

@@ -197,11 +197,16 @@ def _total_recent_rounds(environment: Environment, minutes: float) -> RoundTotal
     return get_current_totals(environment, since)
 
 
+def _build_missing_reading(environment: Environment) -> MetricReading:
+    note = "" if environment.monitoring.is_continuous else " Checks are paused between releases and incidents."
+    return MetricReading(f"No recent synthetic check results.{note}")
+
+
 def _read_health_check_failures(environment: Environment, trigger: Trigger) -> MetricReading:
     minutes = trigger.within_minutes or DEFAULT_WINDOW_MINUTES
     totals = _total_recent_rounds(environment, minutes)
     if totals is None:
-        return MetricReading("No recent synthetic check results.")
+        return _build_missing_reading(environment)
     text = f"{totals.failed_rounds} of {totals.rounds} synthetic checks failed in the last {minutes:g} min"
     return _build_reading(trigger, totals.failed_rounds, text, minutes)
 
@@ -213,7 +218,7 @@ def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReadin
     minutes = trigger.within_minutes or default_minutes
     totals = _total_recent_rounds(environment, minutes)
     if totals is None:
-        return MetricReading("No recent synthetic check results.")
+        return _build_missing_reading(environment)
     text = f"{totals.percent:.3g}% of synthetic check requests failed in the last {minutes:g} min"
     return _build_reading(trigger, totals.percent, text, minutes)
 

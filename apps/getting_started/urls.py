@@ -11,5 +11,6 @@ urlpatterns = [
     path("connections/", views.create_connection, name="create_connection"),
     path("releases/", views.create_targets, name="create_targets"),
     path("approvers/", views.create_approver, name="create_approver"),
+    path("monitoring/", views.update_monitoring, name="update_monitoring"),
     path("dry-run/", views.dry_run, name="dry_run"),
 ]

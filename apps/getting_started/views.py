@@ -22,8 +22,10 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import resolve_reference
 from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
+from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Environment
 from apps.deployments.targets import hosted_releases
+from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.discovery import ResourceChoice, list_discovery_providers
 from apps.getting_started.forms import (
@@ -36,6 +38,7 @@ from apps.getting_started.forms import (
 )
 from apps.getting_started.production_rows import build_production_rows
 from apps.getting_started.stages import OnboardingProgress
+from apps.health.metrics import METRIC_ROLES
 from apps.providers.models import RunnerState
 from apps.providers.views import tiles
 from apps.providers.views.forms import call_with_form_errors
@@ -136,6 +139,20 @@ def create_approver(request: Request) -> HttpResponse:
     return _render_start_page(request, approver_form=form)
 
 
+@require_POST
+def update_monitoring(request: Request) -> HttpResponse:
+    """Save an environment's paths, start-up time and schedule."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    environment = resolve_reference(Environment, request, "environment", pk=request.POST.get("environment", ""))
+    form = MonitoringForm(environment, request.POST)
+    if form.is_valid():
+        with capture_form_errors(form):
+            change_environment(environment, by=request.person, monitoring=form.get_monitoring_change())
+            messages.success(request, f"The monitoring settings of {environment} were saved.")
+            return redirect("getting_started:start")
+    return _render_start_page(request, monitoring_form=form)
+
+
 @require_GET
 def dry_run(request: Request) -> HttpResponse:
     """Show what a rollback would do now. Reads from providers but changes nothing."""
@@ -203,6 +220,8 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
         "import_candidates": import_candidates,
         "host_form": forms.get("host_form") or _build_form(request, "hosting"),
         "approver_form": ApproverForm(request.organisation),
+        "monitoring_form": MonitoringForm(environment),
+        "has_metrics": environment is not None and not environment.connected_roles.isdisjoint(METRIC_ROLES),
         "may_work_alone": may_work_alone(request.person),
         "optional_roles": optional_roles,
         **forms,

@@ -21,7 +21,8 @@ def build_url(environment: Environment, check: Mapping[str, object]) -> str:
         return ""
     base_url = environment.public_url.rstrip("/") + "/"
     path = str(check.get("path") or HOME_PATH)
-    return urljoin(base_url, path.lstrip("/"))  # relative, to keep any path of the base URL
+    # Relative, to keep any path of the base URL. Without "./", a colon in the first segment would start a scheme.
+    return urljoin(base_url, "./" + path.lstrip("/") if path.startswith("/") else path)
 
 
 def get_version_path(environment: Environment) -> str:
@@ -39,6 +40,13 @@ def list_round_paths(environment: Environment, min_count: int = 1) -> list[str]:
     paths = list_paths(environment)
     repeat_count = max(environment.monitoring.requests_per_path, math.ceil(min_count / len(paths)))
     return (paths * min(repeat_count, MAX_REQUESTS_PER_ROUND))[:MAX_REQUESTS_PER_ROUND]
+
+
+def list_requested_paths(environment: Environment) -> list[str]:
+    """Return the paths of one round, followed by the version endpoint's unless they include it."""
+    paths = list_round_paths(environment)
+    version_path = get_version_path(environment)
+    return [*paths, version_path] if version_path and version_path not in paths else paths
 
 
 def get_warm_up_end(environment: Environment) -> datetime | None:

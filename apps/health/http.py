@@ -1,24 +1,28 @@
-"""Probes: single requests to public URLs. Sends no credentials, and leaves redirects to `redirects`.
+"""Probes: single requests to public URLs. Redirects are left to `redirects`.
 
 URLs are user input, so SSRF protection applies: only HTTPS on the default port unless the
 operator has allowed the URL, and at most 64 KB read within 5 seconds. The runner that hosts an environment requests its
 private URL; see `ProbeRoute`.
+
+An environment's secret headers are added only here, for their own origin, and are masked in the response.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import repeat
 from urllib.parse import urlsplit
 
+from apps.deployments.monitoring_settings import NO_HEADERS, SecretHeaders
 from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute
 from rollback_portal.runner.probes import METHODS as RUNNER_METHODS
 from rollback_portal.runner.probes import ProbeOutcome
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.sdk.redaction import redact
 
 TIMEOUT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 64 * 1024
@@ -28,7 +32,7 @@ REQUEST_LIMITS = http_client.Limits(TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncat
 
 @dataclass(frozen=True)
 class ProbeResult:
-    """The outcome of one unauthenticated request: a response, or an error message."""
+    """The outcome of one request: a response, or an error message."""
 
     url: str
     response: http_client.Response | None
@@ -58,25 +62,31 @@ class ProbeResult:
 
 
 def probe_urls(
-    urls: Sequence[str], route: ProbeRoute | None, method: str = "GET", cookies: Sequence[str] = ()
+    urls: Sequence[str],
+    route: ProbeRoute | None,
+    method: str = "GET",
+    cookies: Sequence[str] = (),
+    headers: SecretHeaders = NO_HEADERS,
 ) -> list[ProbeResult]:
     """Request the URLs concurrently as a visitor would, from the portal or the environment's runner. Never raises.
 
-    `cookies` has a Cookie header for each URL. A runner does not send them.
+    `cookies` has a Cookie header for each URL. A runner sends neither those nor `headers`.
     """
     if route and method in RUNNER_METHODS and route.handles(urls):
         outcomes = route.send(urls, method)
         return [_parse_outcome(url, method, outcome) for url, outcome in zip(urls, outcomes, strict=True)]
     cookies = cookies or [""] * len(urls)
     if len(urls) == 1:  # stay in this thread, whose requests a run's log captures
-        return [_probe_directly(urls[0], method, cookies[0])]
+        return [_probe_directly(urls[0], method, cookies[0], headers)]
     with ThreadPoolExecutor(min(MAX_CONCURRENT_REQUESTS, len(urls) or 1), thread_name_prefix="probe") as executor:
-        return list(executor.map(_probe_directly, urls, repeat(method), cookies))
+        return list(executor.map(_probe_directly, urls, repeat(method), cookies, repeat(headers)))
 
 
-def probe_url(url: str, route: ProbeRoute | None, method: str = "GET") -> ProbeResult:
+def probe_url(
+    url: str, route: ProbeRoute | None, method: str = "GET", headers: SecretHeaders = NO_HEADERS
+) -> ProbeResult:
     """Request one URL. Never raises."""
-    return probe_urls([url], route, method)[0]
+    return probe_urls([url], route, method, headers=headers)[0]
 
 
 def _parse_outcome(url: str, method: str, outcome: ProbeOutcome) -> ProbeResult:
@@ -89,9 +99,13 @@ def _parse_outcome(url: str, method: str, outcome: ProbeOutcome) -> ProbeResult:
     return ProbeResult(url, response, via_runner=True)
 
 
-def _probe_directly(url: str, method: str, cookie: str) -> ProbeResult:
+def _probe_directly(url: str, method: str, cookie: str, headers: SecretHeaders) -> ProbeResult:
+    if not headers.applies_to(url):
+        headers = NO_HEADERS
+    if headers.problem:  # without them, the site's refusal could count against the release
+        return ProbeResult(url, None, headers.problem, is_unknown=True)
     try:
-        return ProbeResult(url, fetch(url, method, cookie))
+        return ProbeResult(url, fetch(url, method, cookie, headers))
     except http_client.NameResolutionError as error:
         return ProbeResult(url, None, str(error), dns_resolved=False)
     except http_client.AddressBlockedError as error:
@@ -100,14 +114,29 @@ def _probe_directly(url: str, method: str, cookie: str) -> ProbeResult:
         return ProbeResult(url, None, str(error))
 
 
-def fetch(url: str, method: str = "GET", cookie: str = "") -> http_client.Response:
-    """Send one request without credentials. Raises ProviderError with a user-facing message."""
-    return http_client.send(_build_request(url, method, cookie), REQUEST_LIMITS)
+def fetch(url: str, method: str = "GET", cookie: str = "", headers: SecretHeaders = NO_HEADERS) -> http_client.Response:
+    """Send one request. Raises ProviderError with a user-facing message."""
+    request = _build_request(url, method, cookie, headers)
+    response = http_client.send(request, REQUEST_LIMITS)
+    return _redact_response(response, request.secrets) if request.secrets else response
 
 
-def _build_request(url: str, method: str, cookie: str = "") -> http_client.Request:
+def _build_request(
+    url: str, method: str, cookie: str = "", secret_headers: SecretHeaders = NO_HEADERS
+) -> http_client.Request:
     display_name = urlsplit(url).netloc or url[:100]
     headers = {"Accept": "*/*", "Cache-Control": "no-cache"}
+    secrets: tuple[str, ...] = ()
+    if secret_headers.values:
+        headers |= {name.title(): value for name, value in secret_headers.values.items()}  # to replace a default
+        secrets = secret_headers.secrets
     if cookie:
-        headers["Cookie"] = cookie
-    return http_client.Request(display_name, method, url, headers)
+        headers["Cookie"] = f"{headers['Cookie']}; {cookie}" if "Cookie" in headers else cookie
+    return http_client.Request(display_name, method, url, headers, secrets=secrets)
+
+
+def _redact_response(response: http_client.Response, secrets: Sequence[str]) -> http_client.Response:
+    """Mask secrets that the site repeats, so that no message, check or redirect can pass them on."""
+    body = redact(response.body.decode(errors="surrogateescape"), secrets).encode(errors="surrogateescape")
+    headers = {name: redact(value, secrets) for name, value in response.headers.items()}
+    return replace(response, body=body, headers=headers)

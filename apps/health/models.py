@@ -9,6 +9,7 @@ from django.db import models
 from django.db.models import F, Q
 
 from apps.deployments import verification
+from apps.deployments.monitoring import MAX_PATH_LENGTH
 from apps.deployments.verification import VerificationState
 from apps.health.window import Window
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
@@ -16,7 +17,6 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 PUBLIC_URL_SOURCE = verification.PUBLIC_URL_SOURCE
 HOST_SOURCE = "host"
 MAX_DETAIL_LENGTH = 300
-MAX_PATH_LENGTH = 300
 EMPTY_OBJECT = models.Value({}, models.JSONField())
 
 

@@ -12,8 +12,10 @@ from http import HTTPStatus
 from statistics import median
 
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import MAX_PATH_LENGTH
+from apps.deployments.monitoring_settings import SecretHeaders, load_headers
 from apps.health.definition import build_url, list_round_paths
-from apps.health.models import MAX_DETAIL_LENGTH, MAX_PATH_LENGTH, SampleProblem
+from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
 from apps.health.redirects import RedirectChain, follow_urls
 from apps.health.responses import Responder
 from apps.providers.runners.probe_route import ProbeRoute
@@ -100,11 +102,18 @@ class PathTotals:
 
 
 def probe_paths(
-    environment: Environment, route: ProbeRoute | None, paths: Sequence[str] | None = None
+    environment: Environment,
+    route: ProbeRoute | None,
+    paths: Sequence[str] | None = None,
+    headers: SecretHeaders | None = None,
 ) -> list[PathResult]:
-    """Request the paths concurrently, by default those of one round. Never raises, and runs no query of its own."""
+    """Request the paths concurrently, by default those of one round. Never raises.
+
+    Without `headers`, it loads the secret headers, which takes a query if the environment has any.
+    """
     paths = list_round_paths(environment) if paths is None else paths
-    chains = follow_urls([build_url(environment, {"path": path}) for path in paths], route)
+    urls = [build_url(environment, {"path": path}) for path in paths]
+    chains = follow_urls(urls, route, headers=headers or load_headers(environment))
     is_static = environment.monitoring.is_static
     return [PathResult(path, chain, is_static) for path, chain in zip(paths, chains, strict=True)]
 

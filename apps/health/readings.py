@@ -174,6 +174,20 @@ def list_latest_rounds(environments: Collection[Environment]) -> list[ProbeRound
     return list(ProbeRound.objects.filter(pk__in=round_ids))
 
 
+def find_paused(environments: Collection[Environment], now: datetime) -> set[UUID]:
+    """Return the IDs of the environments whose checks are not continuous and have not run recently.
+
+    Runs a query only if some are not continuous.
+    """
+    pausable = {row.pk: row for row in environments if not row.monitoring.is_continuous and row.public_url}
+    if not pausable:
+        return set()
+    latest_rounds = list_latest_rounds(pausable.values())
+    return pausable.keys() - {
+        row.environment_id for row in latest_rounds if not is_stale(pausable[row.environment_id], row.at, now)
+    }
+
+
 def exceeds_threshold(readings: Readings, threshold: float) -> bool:
     """Return True if a fresh reading shows an error rate above the threshold."""
     return readings.error_percent is not None and not readings.stale and readings.error_percent > threshold

@@ -15,6 +15,7 @@ from functools import cached_property
 from http import HTTPStatus
 from urllib.parse import quote, urldefrag, urljoin, urlsplit
 
+from apps.deployments.monitoring_settings import NO_HEADERS, SecretHeaders
 from apps.health import http
 from apps.health.responses import SIGN_IN_PROXY_PATHS, Responder, classify
 from apps.providers.runners.probe_route import ProbeRoute, is_loopback
@@ -118,22 +119,26 @@ class RedirectChain:
         return sanitise_text(origin + (parts.path or "/"))
 
 
-def follow_urls(urls: Sequence[str], route: ProbeRoute | None, method: str = "GET") -> list[RedirectChain]:
+def follow_urls(
+    urls: Sequence[str], route: ProbeRoute | None, method: str = "GET", headers: SecretHeaders = NO_HEADERS
+) -> list[RedirectChain]:
     """Request the URLs concurrently and follow their redirects. `method` must be GET or HEAD. Never raises."""
-    chains = [RedirectChain([probe]) for probe in http.probe_urls(urls, route, method)]
+    chains = [RedirectChain([probe]) for probe in http.probe_urls(urls, route, method, headers=headers)]
     pending = chains
     while pending := [chain for chain in pending if _prepare_next_hop(chain, route)]:
         # A batch goes either to the runner or from the portal as a whole.
         on_runner = [chain for chain in pending if route and route.declares(chain.location)]
         elsewhere = [chain for chain in pending if not (route and route.declares(chain.location))]
-        _request_next_hops(on_runner, route, method)
-        _request_next_hops(elsewhere, None, method)
+        _request_next_hops(on_runner, route, method, headers)
+        _request_next_hops(elsewhere, None, method, headers)
     return chains
 
 
-def follow_url(url: str, route: ProbeRoute | None, method: str = "GET") -> RedirectChain:
+def follow_url(
+    url: str, route: ProbeRoute | None, method: str = "GET", headers: SecretHeaders = NO_HEADERS
+) -> RedirectChain:
     """Request one URL and follow its redirects. Never raises."""
-    return follow_urls([url], route, method)[0]
+    return follow_urls([url], route, method, headers)[0]
 
 
 def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:
@@ -147,11 +152,13 @@ def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:
     return chain.stop_reason is None
 
 
-def _request_next_hops(chains: Sequence[RedirectChain], route: ProbeRoute | None, method: str) -> None:
+def _request_next_hops(
+    chains: Sequence[RedirectChain], route: ProbeRoute | None, method: str, headers: SecretHeaders
+) -> None:
     if not chains:
         return
     cookies = ["; ".join(f"{name}={value}" for name, value in chain.cookies.items()) for chain in chains]
-    results = http.probe_urls([chain.location for chain in chains], route, method, cookies)
+    results = http.probe_urls([chain.location for chain in chains], route, method, cookies, headers)
     for chain, result in zip(chains, results, strict=True):
         is_blocked = result.is_unknown and not result.via_runner  # by the egress policy
         if is_blocked:

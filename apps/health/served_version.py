@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.monitoring_settings import load_headers
 from apps.deployments.runner_assignments import find_probe_route
 from apps.deployments.versions import is_same_version
 from apps.health.definition import build_url, get_version_path
@@ -47,7 +48,8 @@ def fetch_version(environment: Environment) -> VersionReading:
     has_version_source = endpoint.get("header") or endpoint.get("json")
     if not url or not has_version_source:
         return VersionReading(None, f"No version endpoint is configured for {environment}.")
-    return find_version(follow_url(url, find_probe_route(environment)), endpoint)
+    chain = follow_url(url, find_probe_route(environment), headers=load_headers(environment))
+    return find_version(chain, endpoint)
 
 
 def find_version(chain: RedirectChain, endpoint: Mapping[str, object]) -> VersionReading:

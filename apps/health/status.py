@@ -44,6 +44,7 @@ class Health:
     """The measured health of one environment. `state` is in_order, broken or unmeasured."""
 
     measurements: tuple[Measurement, ...] = ()
+    is_paused: bool = False  # synthetic checks run only around releases and incidents, and none ran recently
 
     @property
     def fresh(self) -> list[Measurement]:
@@ -61,6 +62,11 @@ class Health:
         if self.breaches:
             return "broken"
         return "in_order" if self.fresh else "unmeasured"
+
+    @property
+    def lacks_data(self) -> bool:
+        """Whether there is no recent measurement although there should be one."""
+        return self.state == "unmeasured" and not self.is_paused
 
     @property
     def primary_measurement(self) -> Measurement | None:
@@ -124,7 +130,11 @@ def get_health_by_environment(environments: Collection[Environment], now: dateti
     for source in (_iter_synthetic_measurements, *_sources, _iter_crash_measurements):
         for environment_id, measurement in source(environments, now or timezone.now()):
             measurements[environment_id].append(measurement)
-    return {environment.pk: Health(tuple(measurements[environment.pk])) for environment in environments}
+    paused_ids = readings.find_paused(environments, now or timezone.now())
+    return {
+        environment.pk: Health(tuple(measurements[environment.pk]), is_paused=environment.pk in paused_ids)
+        for environment in environments
+    }
 
 
 def _iter_synthetic_measurements(

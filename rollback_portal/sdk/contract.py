@@ -244,6 +244,7 @@ class Provider(ABC):
     inserts_unsubscribe_link = False  # into HTML emails; if False, subscribers get plain text only
     min_poll_seconds = 0.0  # between routine polls, if the provider's rate limit is tight
     rate_limit: RateLimit | None = None  # of a hosting provider; readiness checks use at most a fifth of it
+    scales_to_zero = False  # a database that is suspended while idle, so synthetic checks can keep it running
 
     def __init_subclass__(cls, **kwargs: object) -> None:
         super().__init_subclass__(**kwargs)

@@ -173,6 +173,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "in_order": Mark("dot", "success", "Healthy"),
         "broken": Mark("failed", "danger", "Unhealthy"),
         "bad_release": Mark("warning", "warning", "Bad release"),
+        "paused": Mark("none", "neutral", "Checks paused"),
         "unmeasured": Mark("unknown", "unknown", "Unknown"),
     },
     "task": {

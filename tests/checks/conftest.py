@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import socket
+
 import pytest
 
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
+from tests.runners.support.private_site import serve_site
 
 GOOD_DEPLOYMENT_ID = "dpl_4Hc9nWbK"
 
@@ -27,3 +30,19 @@ def restore_good_release(provider_simulators):
         provider_simulators.advance(60)
 
     return restore
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    """A site on loopback, to which every host name resolves."""
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda host, *args, **kwargs: resolve("127.0.0.1", *args, **kwargs))
+    with serve_site(tmp_path) as server:
+        yield server
+
+
+@pytest.fixture
+def shop(db, site):
+    """Production, with `site` as its public URL."""
+    return create_production_environment(public_url=f"http://shop.test:{site.server_port}")

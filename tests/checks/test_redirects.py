@@ -1,7 +1,5 @@
 """URL checks of a site that redirects."""
 
-import socket
-
 import pytest
 
 from apps.checks.url_checks import run_check
@@ -12,16 +10,6 @@ from tests.providers.relay import write_certificate
 from tests.runners.support.private_site import serve_site
 
 HOME = {"path": "/", "status": 200}
-
-
-@pytest.fixture
-def site(tmp_path, monkeypatch):
-    """A site on loopback, to which every host name resolves."""
-    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    resolve = socket.getaddrinfo
-    monkeypatch.setattr(socket, "getaddrinfo", lambda host, *args, **kwargs: resolve("127.0.0.1", *args, **kwargs))
-    with serve_site(tmp_path) as server:
-        yield server
 
 
 @pytest.fixture

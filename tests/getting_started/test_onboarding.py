@@ -179,3 +179,18 @@ def test_invite_link_is_shown_without_a_mail_server(ana: Client, settings: Any) 
     progress = OnboardingProgress(Person.objects.get(email=ANA))
     assert progress.unconfirmed_ids
     assert not progress.has_approver
+
+
+def test_monitoring_step_saves_paths_and_shows_errors(ana: Client, provider_form: dict[str, str]) -> None:
+    project = ana.post("/start/resources/", provider_form).text.partition('name="resource" value="')[2].split('"')[0]
+    ana.post("/start/connections/", {**provider_form, "resource": project})
+    page = ana.get("/start/").text
+    assert "8,640 requests a day" in page
+    assert "data-suggest-metrics" in page
+    fields = {"environment": Environment.objects.get().pk, "monitoring_warm_up_seconds": 45}
+
+    assert ana.post("/start/monitoring/", {**fields, "monitoring_paths": "/a/../b"}).status_code == 422
+    assert ana.post("/start/monitoring/", {**fields, "monitoring_paths": "/\ncart"}).status_code == 302
+
+    monitoring = Environment.objects.get().monitoring
+    assert (monitoring.paths, monitoring.warm_up_seconds) == (("/", "/cart"), 45)

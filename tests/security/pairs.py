@@ -125,6 +125,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "preview_field_mapping": "providers:field_mapping",
     "create_check": "providers:check_connection",
     "mark_connection_separate": "deployments:mark_separate",
+    "create_monitoring_test": "checks:test_monitoring",
     "create_check_run": "checks:run",
     # playbooks
     "list_playbooks": "playbooks:list",

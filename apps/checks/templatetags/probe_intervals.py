@@ -14,9 +14,13 @@ register = template.Library()
 
 @register.simple_tag
 def describe_probe_intervals(panels: Sequence[EnvironmentPanel]) -> dict[UUID, str]:
-    """Return each environment's probe interval, or why it cannot be probed, by ID."""
+    """Return each environment's probe interval or schedule, or why it cannot be probed, by ID."""
     environments = [panel.environment for panel in panels]
     descriptions = describe_intervals(environments)
+    for environment in environments:
+        if environment.public_url and not environment.monitoring.is_continuous:
+            seconds = environment.monitoring.interval_seconds
+            descriptions[environment.pk] = f"Every {seconds:.0f}s around releases and incidents, and paused in between."
     for latest_round in list_latest_rounds(environments):
         measured_nothing = not latest_round.requests  # `requests` is a count
         if measured_nothing:

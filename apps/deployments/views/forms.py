@@ -21,11 +21,20 @@ from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.registration import poll_and_register
 from apps.deployments.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.providers.views.forms import call_with_form_errors
 
 KIND_CHOICES = [(kind, kind.capitalize()) for kind in ENVIRONMENT_KINDS]
+RELEASE_FIELD_NAMES = (
+    "serving_path",
+    "serving_header",
+    "serving_json",
+    "verification_minutes",
+    "requires_rollback_readiness",
+    "requires_verification_in",
+)
 TRISTATE_CHOICES = [("", "Unknown"), ("yes", "Yes"), ("no", "No")]
 
 
@@ -148,7 +157,7 @@ class EditServiceForm(ServiceForm):
         )
 
 
-class EnvironmentForm(forms.Form):
+class EnvironmentForm(MonitoringForm):
     """Creates an environment, with one connection field per role."""
 
     name = forms.CharField(max_length=60, initial="production")
@@ -177,10 +186,14 @@ class EnvironmentForm(forms.Form):
     )
 
     def __init__(
-        self, organisation: Organisation, data: QueryDict | None = None, initial: dict[str, object] | None = None
+        self,
+        organisation: Organisation,
+        data: QueryDict | None = None,
+        initial: dict[str, object] | None = None,
+        environment: Environment | None = None,
     ) -> None:
         """Add a field for each connection role, such as hosting, that one of the connections can fill."""
-        super().__init__(data, initial=initial)
+        super().__init__(environment, data, initial)
         connections = Connection.objects.active_in(organisation)
         roles_by_connection = {connection.pk: get_provider(connection.provider).roles for connection in connections}
         for role, title in ROLES.items():
@@ -191,6 +204,14 @@ class EnvironmentForm(forms.Form):
                 self.fields[f"connections_{role}"] = forms.ModelChoiceField(
                     choices, label=title, required=False, empty_label="None"
                 )
+
+    @property
+    def release_fields(self) -> list[forms.BoundField]:
+        return [self[name] for name in RELEASE_FIELD_NAMES if name in self.fields]
+
+    @property
+    def connection_fields(self) -> list[forms.BoundField]:
+        return [self[f"connections_{role}"] for role in ROLES if f"connections_{role}" in self.fields]
 
     def create(self, service: Service, by: Person) -> Environment | None:
         """Create the environment, or add the errors to the form and return None."""
@@ -209,6 +230,7 @@ class EnvironmentForm(forms.Form):
                 serving=self._get_version_endpoint(),
                 connections=connections_by_role,
                 verification_minutes=values["verification_minutes"] or DEFAULT_VERIFICATION_MINUTES,
+                monitoring=self.get_monitoring_change(),
             ),
         )
 
@@ -250,7 +272,7 @@ class EditEnvironmentForm(EnvironmentForm):
         initial["requires_rollback_readiness"] = environment.requires_rollback_readiness
         # An unrecognised kind counts as production, so show it as such.
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
-        super().__init__(environment.organisation, data, initial=initial)
+        super().__init__(environment.organisation, data, initial, environment)
 
         # Older clients do not send the name, so accept a submission without that field.
         is_name_omitted = self.is_bound and "name" not in self.data
@@ -271,7 +293,6 @@ class EditEnvironmentForm(EnvironmentForm):
             initial=environment.requires_verification_in_id,
             help_text="The deploy gate blocks a release until it is verified there. Rollbacks are never blocked.",
         )
-        self.order_fields([*self.base_fields, "requires_verification_in"])  # before the generated connection fields
 
     def update(self, environment: Environment, by: Person) -> Environment | None:
         """Update the environment, or add the errors to the form and return None."""
@@ -291,6 +312,7 @@ class EditEnvironmentForm(EnvironmentForm):
                 verification_minutes=self.cleaned_data["verification_minutes"],
                 requires_verification_in=verification_environment if has_requirement_field else "unchanged",
                 requires_rollback_readiness=self.cleaned_data["requires_rollback_readiness"],
+                monitoring=self.get_monitoring_change(),
             ),
         )
 

@@ -10,6 +10,7 @@ from django.forms import BaseForm
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
+from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.dual_control import list_pending_changes
@@ -167,6 +168,7 @@ def edit_service(request: Request, slug: str) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@sensitive_post_parameters("monitoring_headers")
 @redirect_if_renamed
 def create_environment(request: Request, slug: str) -> HttpResponse:
     permissions.may_manage_services(request.person).raise_if_denied()
@@ -185,15 +187,19 @@ def create_environment(request: Request, slug: str) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@sensitive_post_parameters("monitoring_headers")
 @redirect_if_renamed
 def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
-    """Edit an environment's name, public URL and connections."""
+    """Edit an environment's name, public URL, monitoring settings and connections."""
     permissions.may_manage_services(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
     form = EditEnvironmentForm(environment, request.POST or None)
     if form.is_valid():
-        was_updated = form.update(environment, request.person)
-        if was_updated:
+        updated = form.update(environment, request.person)
+        if updated:
+            if form.monitoring.header_names and not updated.monitoring.header_names:
+                reason = "" if form.cleaned_data["remove_headers"] else ", because the public URL has another origin"
+                messages.info(request, f"The secret headers were removed{reason}.")
             for pending_change in list_pending_changes(environment):
                 messages.info(request, pending_change.message)
             return redirect("deployments:service", slug)

@@ -6,6 +6,7 @@ import ssl
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -22,7 +23,9 @@ class PrivateSite(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), SiteHandler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.paths: list[str] = []
+        self.request_headers: list[Message] = []
         self.status = 200
+        self.responses: dict[str, tuple[int, dict[str, str]]] = {}  # the status and headers of particular paths
         self.redirects = {"/shop/redirect": "/admin"}
         self.cookie = ""
         self.body = b"ok"
@@ -53,6 +56,7 @@ class PrivateSite(ThreadingHTTPServer):
 class SiteHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.server.paths.append(self.path)
+        self.server.request_headers.append(self.headers)
         self.server.is_responsive.wait()
         body = b"x" * 70_000 if self.path.endswith("/large") else self.server.body
         has_cookie = self.server.cookie in self.headers.get("Cookie", "").split("; ") and self.server.cookie
@@ -63,7 +67,10 @@ class SiteHandler(BaseHTTPRequestHandler):
                 self.send_header("Set-Cookie", "theme=dark; Expires=Wed, 21 Oct 2099 07:28:00 GMT")
                 self.send_header("Set-Cookie", f"{self.server.cookie}; Path=/; HttpOnly")
         else:
-            self.send_response(self.server.status)
+            status, headers = self.server.responses.get(self.path, (self.server.status, {}))
+            self.send_response(status)
+            for name, value in headers.items():
+                self.send_header(name, value)
         self.send_header("X-Version", self.server.current_path.read_text().strip())
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()

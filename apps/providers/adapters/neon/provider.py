@@ -173,6 +173,7 @@ class Neon(Provider):
     actions = (RESTORE, RESTORE_PRESERVED, RESTORE_SNAPSHOT, PREVIEW_RESTORE, DELETE_PREVIEW, SAFETY_COPY)
     checks: tuple[Check, ...] = verification.CHECKS
     roles = ("database",)
+    scales_to_zero = True
     support = "https://neon.com/docs/introduction/support"
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:

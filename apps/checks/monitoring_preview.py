@@ -1,0 +1,164 @@
+"""Test now: requests an environment's paths once, with settings that need not be saved, and explains each result."""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import dataclass
+from datetime import timedelta
+from enum import StrEnum
+from http import HTTPStatus
+
+from django.utils import timezone
+
+from apps.accounts import attempt_counter
+from apps.accounts.actors import Principal
+from apps.core.api.problems import RateLimitError
+from apps.core.exceptions import InvalidInputError
+from apps.deployments import permissions, validation
+from apps.deployments.models import Environment
+from apps.deployments.monitoring import MonitoringChange
+from apps.deployments.monitoring_settings import SecretHeaders, apply_change, clean_headers, load_headers
+from apps.deployments.runner_assignments import find_probe_route
+from apps.health.definition import list_paths, list_requested_paths
+from apps.health.probing import PathResult, probe_paths
+from apps.health.responses import Responder
+
+MAX_TESTS_PER_MINUTE = 12  # for each user
+RESPONDER_LABELS = {
+    Responder.APPLICATION: "Application",
+    Responder.CACHE: "Cache",
+    Responder.CHALLENGE: "Bot challenge or firewall",
+    Responder.RATE_LIMIT: "Rate limit",
+    Responder.SIGN_IN: "Sign-in proxy",
+    Responder.OTHER_SITE: "Another site",
+}
+
+
+class PathOutcome(StrEnum):
+    """How the result would count for a release."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    NOT_COUNTED = "not_counted"
+
+
+@dataclass(frozen=True)
+class PathPreview:
+    """The result for one path. `problem` says why it failed or does not count, unless the status says so."""
+
+    path: str
+    outcome: PathOutcome
+    status: int | None
+    redirected_to: str
+    duration_ms: int | None
+    responder: Responder | None
+    problem: str
+    advice: str
+
+    @property
+    def responder_label(self) -> str:
+        return RESPONDER_LABELS[self.responder] if self.responder else "No response"
+
+
+@dataclass(frozen=True)
+class MonitoringPreview:
+    """The results for all paths. `daily_requests` is None unless checks run continuously."""
+
+    paths: list[PathPreview]
+    warnings: list[str]
+    daily_requests: int | None
+
+
+def preview_monitoring(
+    environment: Environment,
+    *,
+    by: Principal,
+    change: MonitoringChange,
+    public_url: str | None = None,
+    version_path: str | None = None,
+) -> MonitoringPreview:
+    """Request each path as if the changes had been saved. Saves nothing. Call it outside a transaction.
+
+    The environment itself may be unsaved. Only its saved hosting connection is used, because using a runner can need
+    approval. Raises ForbiddenError, InvalidInputError or RateLimitError.
+    """
+    permissions.may_manage_services(by).raise_if_denied()
+    route = None if environment._state.adding else find_probe_route(environment)
+    candidate = copy(environment)
+    if public_url is not None and public_url != environment.public_url:
+        candidate.public_url = validation.clean_public_url(public_url, route.connection if route else None)
+    if not candidate.public_url:
+        raise InvalidInputError("Enter a public URL to test.", field="public_url")
+    if version_path is not None:
+        candidate.serving = {"path": "/" + version_path.lstrip("/")} if version_path else {}
+    candidate.probe = apply_change(environment.monitoring, change, candidate.public_url).to_stored()
+    # Stored headers are bound to the saved origin, so another URL never receives them.
+    headers = load_headers(environment)
+    if change.headers is not None:
+        headers = clean_headers(change.headers, candidate.public_url)
+
+    _check_rate_limit(by)
+    results = probe_paths(candidate, route, list_paths(candidate), headers)
+    daily_requests = candidate.monitoring.rounds_per_day * len(list_requested_paths(candidate))
+    return MonitoringPreview(
+        paths=[_explain(result) for result in results],
+        warnings=_list_header_warnings(results, headers),
+        daily_requests=daily_requests if candidate.monitoring.is_continuous else None,
+    )
+
+
+def _check_rate_limit(by: Principal) -> None:
+    now = timezone.now()
+    if attempt_counter.increment(f"monitoring-test:{by.pk}:{now:%H%M}", timedelta(minutes=1)) > MAX_TESTS_PER_MINUTE:
+        raise RateLimitError(
+            f"You can run {MAX_TESTS_PER_MINUTE} tests a minute. Try again shortly.", retry_after=60 - now.second
+        )
+
+
+def _explain(result: PathResult) -> PathPreview:
+    chain = result.chain
+    outcome = PathOutcome.FAILED if result.failed else PathOutcome.PASSED
+    # A redirect that was not followed ends the chain, so its target is not among the hops.
+    final_url = chain.location if chain.stop_reason or len(chain.hops) > 1 else ""
+    return PathPreview(
+        path=result.path,
+        outcome=outcome if result.is_counted else PathOutcome.NOT_COUNTED,
+        status=chain.status,
+        redirected_to=chain.format_url(final_url) if final_url else "",
+        duration_ms=round(1000 * chain.seconds) if chain.final.response else None,
+        responder=chain.responder,
+        problem=f"{chain.summary}." if chain.stop_reason and result.failed else chain.final.error,
+        advice=_get_advice(result),
+    )
+
+
+def _get_advice(result: PathResult) -> str:
+    chain = result.chain
+    if not result.is_counted:
+        return result.advice if chain.final.dns_resolved else "Check the host name in the public URL."
+    if chain.status is None:
+        return "Check that the application is running and reachable at the public URL."
+    if chain.stop_reason:
+        return "Fix the redirect, or use another path."
+    if chain.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+        return "Use a path that needs no sign-in, or add a secret header."
+    if chain.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        return "The application or its proxy returned an error. Check their logs."
+    if result.failed:
+        return "Check the path. It must answer a GET request without an error."
+    if result.page.rstrip("/") != result.path.partition("?")[0].rstrip("/") and len(chain.hops) > 1:
+        return f"This measures {result.page}. If that is a sign-in page, use a public path or add a secret header."
+    return ""
+
+
+def _list_header_warnings(results: list[PathResult], headers: SecretHeaders) -> list[str]:
+    """Say where the secret headers were not sent."""
+    if not headers.values:
+        return []
+    hops = [hop for result in results for hop in result.chain.hops]
+    warnings = []
+    if any(hop.via_runner for hop in hops):
+        warnings.append("The runner requested this URL. A runner cannot send secret headers.")
+    if any(not headers.applies_to(hop.url) for hop in hops):
+        warnings.append("The secret headers were not sent to every URL. They go only to their own origin.")
+    return warnings

@@ -1,0 +1,135 @@
+"""The monitoring fields, which the environment form, set-up and Test now share."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any
+
+from django import forms
+from django.http import QueryDict
+
+from apps.deployments.models import Environment
+from apps.deployments.monitoring import (
+    MAX_INTERVAL_SECONDS,
+    MAX_PATHS,
+    MAX_WARM_UP_SECONDS,
+    MIN_INTERVAL_SECONDS,
+    Monitoring,
+    MonitoringChange,
+)
+from apps.providers.models import Connection
+from apps.providers.registry import get_provider
+from apps.providers.views.forms import SecretTextarea
+
+
+class HeadersField(forms.CharField):
+    """Secret headers, entered as one “Name: value” per line and never rendered again."""
+
+    widget = SecretTextarea({"rows": 2, "class": "code", "autocomplete": "off", "spellcheck": "false"})
+
+    def to_python(self, value: object) -> Any:
+        lines = [line.partition(":") for line in (super().to_python(value) or "").splitlines() if line.strip()]
+        headers = {name.strip(): header_value for name, _, header_value in lines}
+        if not all(colon for _, colon, _ in lines) or len(headers) < len(lines):
+            raise forms.ValidationError("Enter each header once, on its own line, as “Name: value”.")
+        return headers
+
+
+class MonitoringForm(forms.Form):
+    """Edits monitoring settings. A field that is omitted, or a number that is empty, keeps its setting."""
+
+    monitoring_paths = forms.CharField(
+        label="Paths",
+        required=False,
+        widget=forms.Textarea(
+            {"rows": 3, "class": "code", "placeholder": "/api/orders", "autocapitalize": "none", "spellcheck": "false"}
+        ),
+        help_text=f"Up to {MAX_PATHS}, one per line. Choose pages that run your code and use the database. If empty, "
+        "only the version endpoint or the home page is checked.",
+    )
+    monitoring_warm_up_seconds = forms.IntegerField(
+        label="Start-up time (seconds)",
+        required=False,
+        min_value=0,
+        max_value=MAX_WARM_UP_SECONDS,
+        help_text="How long the application takes to start. A new release is not judged before that.",
+    )
+    monitoring_continuous = forms.NullBooleanField(
+        label="Run synthetic checks",
+        widget=forms.Select(choices=[(True, "Continuously"), (False, "Only around releases and incidents")]),
+    )
+    monitoring_interval_seconds = forms.FloatField(
+        label="Interval (seconds)", required=False, min_value=MIN_INTERVAL_SECONDS, max_value=MAX_INTERVAL_SECONDS
+    )
+    monitoring_error_threshold_percent = forms.FloatField(
+        label="Error threshold (%)", required=False, min_value=0, max_value=100
+    )
+    monitoring_static = forms.NullBooleanField(
+        label="Cached responses",
+        widget=forms.Select(choices=[(False, "Do not count"), (True, "Count, because the site is static")]),
+    )
+    monitoring_headers = HeadersField(
+        label="Secret headers",
+        required=False,
+        help_text="For a protected site. One “Name: value” per line. They are stored encrypted and sent only to the "
+        "public URL's origin. A runner cannot send them.",
+    )
+    remove_headers = forms.BooleanField(label="Remove the saved headers", required=False)
+
+    def __init__(
+        self, environment: Environment | None, data: QueryDict | None = None, initial: dict[str, object] | None = None
+    ) -> None:
+        """`environment` is None if it has not been created yet."""
+        self.environment = environment
+        self.monitoring = environment.monitoring if environment else Monitoring()
+        monitoring_initial = {
+            "monitoring_paths": "\n".join(self.monitoring.paths),
+            "monitoring_warm_up_seconds": self.monitoring.warm_up_seconds,
+            "monitoring_continuous": self.monitoring.is_continuous,
+            "monitoring_interval_seconds": _format_number(self.monitoring.interval_seconds),
+            "monitoring_error_threshold_percent": _format_number(self.monitoring.error_threshold_percent),
+            "monitoring_static": self.monitoring.is_static,
+        }
+        super().__init__(data, initial=monitoring_initial | (initial or {}))
+        requests_per_day = self.monitoring.rounds_per_day * self.monitoring.requests_per_path
+        self.fields["monitoring_continuous"].help_text = (
+            f"Continuous checks send about {requests_per_day:,} requests a day per path, which keeps a database that "
+            "scales to zero awake. Between releases and incidents, the other option sends none, so triggers on "
+            "synthetic checks cannot fire and the status page shows the state as unknown."
+        )
+
+    @cached_property
+    def scale_to_zero_database(self) -> Connection | None:
+        """A database of the environment that its continuous checks could prevent from being suspended."""
+        if self.environment is None or not self.monitoring.is_continuous:
+            return None
+        connections = Connection.objects.filter(uses__environment=self.environment).order_by("name")
+        return next((row for row in connections if get_provider(row.provider).scales_to_zero), None)
+
+    @property
+    def shows_advanced_fields(self) -> bool:
+        """Whether the fields that are normally collapsed need the user's attention."""
+        names = ("interval_seconds", "error_threshold_percent", "static", "headers")
+        return self.has_unsaved_headers or any(f"monitoring_{name}" in self.errors for name in names)
+
+    @property
+    def has_unsaved_headers(self) -> bool:
+        """Whether headers were submitted. If the form is shown again, they must be entered again."""
+        return bool(self.data.get("monitoring_headers", "").strip())
+
+    def get_monitoring_change(self) -> MonitoringChange:
+        values = self.cleaned_data
+        return MonitoringChange(
+            paths=[values["monitoring_paths"]] if "monitoring_paths" in self.data else None,
+            interval_seconds=values["monitoring_interval_seconds"],
+            error_threshold_percent=values["monitoring_error_threshold_percent"],
+            warm_up_seconds=values["monitoring_warm_up_seconds"],
+            is_static=values["monitoring_static"],
+            is_continuous=values["monitoring_continuous"],
+            headers=values["monitoring_headers"] or ({} if values["remove_headers"] else None),
+        )
+
+
+def _format_number(value: float) -> str:
+    """Drop a trailing ".0" but no other digit, so that saving the form again changes nothing."""
+    return str(value).removesuffix(".0")
