@@ -42,6 +42,7 @@ class HostDeployment:
     parent: HostDeployment | None = None  # what was live when it was deployed
     has_served_full_window: bool = False
     was_observed: bool = False  # a worker was running throughout that window
+    is_observed_again: bool = False  # it has returned, and no worker has watched a whole window since
     is_rolled_back: bool = False
 
     def __str__(self) -> str:
@@ -94,6 +95,7 @@ class Journal:
         return self.switches[-1].deployment
 
     def record_switch(self, deployment: HostDeployment, cause: Cause) -> None:
+        deployment.is_observed_again = deployment in self.deployments
         if deployment not in self.deployments:
             deployment.parent = self.live if self.switches else None
             self.deployments.append(deployment)

@@ -38,6 +38,8 @@ class Oracle:
         for deployment, row in self.rows.items():
             self._check_row(deployment, row)
             self._check_verification(deployment, row)
+        if new_switches and self.journal.live.is_observed_again:
+            assert self.rows[self.journal.live].verification == "pending", "A release that returns is observed again."
         if any(switch.cause.is_rollback for switch in new_switches):
             self._check_gate_after_rollback()
         self._check_default_target()
@@ -106,6 +108,8 @@ class Oracle:
             self._check_registered_ids(deployment)
 
     def _check_verification(self, deployment: HostDeployment, row: Row) -> None:
+        is_suspected = row.target_status in ("possibly_faulty", "verification_failed")
+        assert deployment.build.is_broken or not is_suspected, f"{deployment} is healthy, but {row.target_status}."
         states = self._list_true_states(deployment)
         assert row.verification in states, (
             f"{deployment} is {row.verification}, not {states}: {row.verification_reason}"
@@ -113,7 +117,9 @@ class Oracle:
 
     def _list_true_states(self, deployment: HostDeployment) -> list[str]:
         if deployment.was_observed:
-            return ["failed" if deployment.build.is_broken else "verified"]
+            verdict = "failed" if deployment.build.is_broken else "verified"
+            is_verified_again = deployment.is_observed_again and deployment is self.journal.live
+            return [verdict, "pending"] if is_verified_again else [verdict]  # an attempt without a verdict restores it
         if deployment.has_served_full_window and deployment is self.journal.live:
             return ["inconclusive", "pending"]  # it is observed again whenever it returns
         undecided = "pending" if deployment is self.journal.live else "inconclusive"
@@ -176,7 +182,8 @@ class Oracle:
 
     def _check_verdict_entry(self, entry: TimelineEntry) -> None:
         deployment = self._find_deployment(entry.subject_id)
-        assert STATE_BY_VERDICT_KIND[entry.kind] in self._list_true_states(deployment), f"{deployment} has {entry}."
+        states = self._list_true_states(deployment) + (["inconclusive"] if deployment.is_observed_again else [])
+        assert STATE_BY_VERDICT_KIND[entry.kind] in states, f"{deployment} has {entry}."
         self.verdict_counts[deployment] += 1
         live_count = sum(switch.deployment is deployment for switch in self.journal.switches)
         assert self.verdict_counts[deployment] <= live_count, f"{deployment} has one verdict too many: {entry}"

@@ -143,6 +143,7 @@ class Portal:
                 is_unconfirmed=item["confirmed"] is False,
                 is_rolled_back=item["id"] in marked_ids,
                 good=item["good"],
+                target_status=item["target_status"]["state"],
                 verification=item["verification"]["state"],
                 verification_reason=item["verification"]["reason"],
             )

@@ -21,6 +21,7 @@ class Row:
     is_unconfirmed: bool
     is_rolled_back: bool
     good: bool | None
+    target_status: str
     verification: str
     verification_reason: str
 

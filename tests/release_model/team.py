@@ -343,6 +343,7 @@ class Team:
         self.portal.wait(VERIFICATION_WINDOW + TICK)
         self.journal.live.has_served_full_window = True
         self.journal.live.was_observed = True
+        self.journal.live.is_observed_again = False
         self.oracle.check()
 
     def _poll_and_check(self) -> None:

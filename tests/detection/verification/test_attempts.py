@@ -1,0 +1,38 @@
+"""Further attempts on the live release, from the request to the verdict."""
+
+from apps.core.clock import frozen_at
+from apps.deployments.production.reverification import verify_again
+from apps.deployments.targets.eligibility import get_eligibility
+
+
+def request_attempt(team, release):
+    with frozen_at(team.now):
+        verify_again(release, by=team.admin)
+
+
+def test_failure_stands_until_an_attempt_passes(team):
+    team.site.status = 500
+    release = team.deploy("v1")
+    assert team.run(release).state == "failed"
+
+    team.site.status = 429
+    request_attempt(team, release)
+    assert team.run(release, seconds=30).state == "pending"
+    assert get_eligibility(release).status == "verification_failed"
+    assert team.run(release, seconds=600, step=30).state == "failed"
+
+    team.site.status = 200
+    request_attempt(team, release)
+    assert team.run(release, seconds=300).state == "verified"
+    assert get_eligibility(release).label == "Verified: home page only"
+
+
+def test_pass_stands_until_an_attempt_fails(team):
+    release = team.deploy("v1")
+    assert team.run(release, seconds=300).state == "verified"
+
+    team.site.status = 500
+    request_attempt(team, release)
+    assert get_eligibility(release).is_known_good
+    assert team.run(release).state == "failed"
+    assert get_eligibility(release).status == "verification_failed"
