@@ -43,4 +43,4 @@ def test_live_deployment_is_pending_in_the_api(production, ada):
 
     (deployment,) = make_api_client(ada).get("/api/v1/deployments").json()["items"]
 
-    assert deployment["verification"] == {"state": "pending", "reason": QUEUED_REASON}
+    assert deployment["verification"] == {"state": "pending", "reason": QUEUED_REASON, "coverage": ""}

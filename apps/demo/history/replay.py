@@ -119,6 +119,7 @@ class HistoryReplay:
 
     def _deploy(self, release: data.PastRelease, environment: Environment, timestamp: datetime) -> None:
         hosted = self.hosted_deployments[environment.pk][release.version]
+        _verify_restored_release(environment)  # a fix can replace it before the incident is resolved
         with backdated(timestamp):
             deployment = deployments.register_deployment(
                 environment,
@@ -200,8 +201,7 @@ class HistoryReplay:
         _, _, resolved_text = past.updates
         self._post_update(incident, resolved_text, IncidentState.RESOLVED, timestamp)
         for environment in self._get_environments(past):
-            if environment.live and environment.live.verification_state == VerificationState.PENDING:
-                verify_release(environment.live)  # an unverified release that the rollback restored
+            _verify_restored_release(environment)
 
     def _close(self, incident: Incident, past: data.PastIncident, timestamp: datetime) -> None:
         """Publish the post-mortem, if there is one, and close the incident."""
@@ -228,6 +228,12 @@ class HistoryReplay:
         with backdated(timestamp + past.duration_minutes * MINUTE):
             drills.close(drill, by=leader, outcome=past.outcome, lessons=past.lessons)
             incidents.close(drill.incident, by=self.commander)
+
+
+def _verify_restored_release(environment: Environment) -> None:
+    """Verify the live release if a rollback has queued it for another attempt."""
+    if environment.live and environment.live.verification_state == VerificationState.PENDING:
+        verify_release(environment.live)
 
 
 def _list_releases(service_slug: str, region_name: str) -> list[data.PastRelease]:
