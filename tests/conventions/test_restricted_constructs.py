@@ -16,7 +16,7 @@ STATE_TRANSITION_MODULES = {
     "apps/checklists/states.py": "move()",
     "apps/communications/notifications/delivery.py": "claims a message and stores the delivery result",
     "apps/deployments/targets/image_lookup.py": "stores the result of a registry lookup",
-    "apps/detection/verification/observations.py": "stores the verdict of an observation",
+    "apps/detection/verification/verdict_storage.py": "stores the verdict of an observation",
     "apps/drills/states.py": "move()",
     "apps/incidents/states.py": "move()",
     "apps/playbooks/states.py": "move()",

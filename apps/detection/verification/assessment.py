@@ -291,6 +291,8 @@ class Series:
     def _describe_problem(self, problem: SampleProblem) -> str:
         affected = self._filter(problem)
         detail = affected[-1].detail if self.is_url else CONNECTION_PROBLEMS[problem]
+        if self.is_url and detail and len(affected) == len(self.samples):
+            return detail
         return f"{len(affected)} of {len(self.samples)} samples were unusable. {detail}".strip()
 
     def _describe_last_failure(self) -> str:

@@ -74,7 +74,7 @@ class Evidence:
 
 @dataclass(frozen=True)
 class Verdict(Verification):
-    """A verification result, and what else an inconclusive one found. See `Finding`."""
+    """A verification result, and what else was found. See `Finding`."""
 
     looks_faulty: bool = False
     may_have_other_cause: bool = False
@@ -118,7 +118,10 @@ def decide(evidence: Evidence, now: datetime) -> Verdict:
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
     coverage = _describe_coverage(assessments)
     scope = f" Coverage: {coverage}." if coverage else ""
-    return Verdict(VerificationState.VERIFIED, f"No regression found in {elapsed}.{scope} {details}", coverage)
+    reason = f"No regression found in {elapsed}.{scope} {details}"
+    # Another source is no substitute for a path that only needs more requests.
+    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
+    return Verdict(VerificationState.VERIFIED, reason, coverage, may_resolve=_may_resolve(paths))
 
 
 def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:
@@ -234,4 +237,6 @@ def _describe_coverage(assessments: Sequence[Assessment]) -> str:
         parts.extend(Truncator(page).chars(MAX_COVERAGE_PATH_LENGTH) for page in pages if page)
     if any(assessment.coverage == LIVE_TRAFFIC for assessment in passed):
         parts.append(LIVE_TRAFFIC)
+    elif not parts and any(assessment not in paths for assessment in passed):
+        parts.append("synthetic checks")  # the connection counted nothing else
     return f"{parts[0]} only" if len(parts) == 1 and len(pages) <= 1 else " and ".join(parts)

@@ -151,6 +151,12 @@ def test_late_data_is_awaited_for_the_delay_that_the_source_states(now, is_await
     assert not is_awaiting_data(build_evidence(readings()), at(now))
 
 
+def test_path_with_too_few_requests_asks_for_a_longer_window_although_another_source_passed():
+    verdict = judge(path()[::8], readings(36, probes_per_minute=36))
+    assert (verdict.state, verdict.may_resolve, verdict.coverage) == ("verified", True, "synthetic checks only")
+    assert not judge(path(), readings(1.4)).may_resolve
+
+
 def test_twelve_requests_do_not_verify_a_release():
     verdict = judge(readings(1.4))
     assert (verdict.state, verdict.may_resolve, verdict.looks_faulty) == ("inconclusive", True, False)
