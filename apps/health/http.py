@@ -27,7 +27,9 @@ from rollback_portal.sdk.redaction import redact
 TIMEOUT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 64 * 1024
 MAX_CONCURRENT_REQUESTS = 64  # across all environments
-REQUEST_LIMITS = http_client.Limits(TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncate=True, public_ports=PUBLIC_PORTS)
+REQUEST_LIMITS = http_client.Limits(
+    TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncate=True, public_ports=PUBLIC_PORTS, times_server=True
+)
 
 
 @dataclass(frozen=True)

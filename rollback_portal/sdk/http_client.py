@@ -121,13 +121,18 @@ class Request:
 
 @dataclass(frozen=True)
 class Limits:
-    """Time, size and egress limits. `truncate` returns the start of an oversized body instead of raising."""
+    """Time, size and egress limits. `truncate` returns the start of an oversized body instead of raising.
+
+    With `times_server`, a response's `seconds` is only the wait for the server, if that is known, so that the load on
+    this machine does not distort it.
+    """
 
     total_seconds: float = TOTAL_TIMEOUT_SECONDS
     max_bytes: int = MAX_RESPONSE_BYTES
     truncate: bool = False
     policy: egress_policy.EgressPolicy | None = None
     public_ports: frozenset[int] | None = None
+    times_server: bool = False
 
 
 @dataclass(frozen=True)
@@ -262,6 +267,7 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
         permit,
         policy=limits.policy or request.route.policy,
         public_ports=limits.public_ports,
+        times_server=limits.times_server,
     )
     token = transport.current_exchange.set(exchange)
     failure: ProviderError
@@ -297,7 +303,9 @@ def _perform_request(request: Request, limits: Limits, started_at: float, fresh:
     finally:
         response.close()
     headers = {name.lower(): value for name, value in response.headers.items()}
-    return Response(request.name, response.status_code, headers, body, time.monotonic() - started_at)
+    server_seconds = transport.current_exchange.get().server_seconds
+    seconds = time.monotonic() - started_at if server_seconds is None else server_seconds
+    return Response(request.name, response.status_code, headers, body, seconds)
 
 
 def _build_httpx_request(request: Request) -> httpx.Request:

@@ -171,3 +171,19 @@ def test_version_is_read_behind_a_redirect(environment, site):
 
     environment.serving = {"path": "/version", "header": "x-version"}
     assert served_version.fetch_version(environment).status == 302
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs the kernel's TCP_INFO")
+def test_time_that_the_portal_waits_for_its_cpu_is_not_latency(environment, site, monkeypatch):
+    """The process's clock jumps by an hour while it reads the response, as if it had not been scheduled."""
+    read_body = http_client._read_body
+
+    def read_body_and_stall(*args):
+        body = read_body(*args)
+        time.sleep(0.02)  # longer than a tick of the kernel's clock
+        monkeypatch.setattr(http_client, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 3600))
+        return body
+
+    monkeypatch.setattr(http_client, "_read_body", read_body_and_stall)
+
+    assert run_check(environment, HOME).milliseconds < 3_600_000

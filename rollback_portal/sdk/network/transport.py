@@ -8,7 +8,10 @@ against the hostname.
 from __future__ import annotations
 
 import logging
+import socket
 import ssl
+import struct
+import sys
 import time
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
@@ -21,6 +24,9 @@ from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 
 logger = logging.getLogger(__name__)
 
+# `tcpi_last_data_sent` and `tcpi_last_data_recv` in Linux's `struct tcp_info`, both in milliseconds before now.
+TCP_INFO_DATA_TIMES = struct.Struct("=44xI4xI")
+
 
 class PermitWithdrawnError(Exception):
     """The caller revoked permission for the request before anything was sent."""
@@ -28,13 +34,18 @@ class PermitWithdrawnError(Exception):
 
 @dataclass
 class Exchange:
-    """The state of one request and response: its monotonic deadline, its guards, and whether sending has begun."""
+    """The state of one request and response: its monotonic deadline, its guards, and whether sending has begun.
+
+    With `times_server`, reading sets `server_seconds` where the operating system can tell.
+    """
 
     deadline: float
     permit: Callable[[], bool]
     policy: egress_policy.EgressPolicy | None = None
     public_ports: frozenset[int] | None = None
     sent: bool = False
+    times_server: bool = False
+    server_seconds: float | None = None
 
     def get_timeout(self, max_seconds: float | None, timeout_error: type[httpcore.TimeoutException]) -> float:
         """Return the timeout for one operation. Raises `timeout_error` if the deadline has passed."""
@@ -69,7 +80,11 @@ class GuardedStream(httpcore.NetworkStream):
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         """Read available bytes within the exchange's deadline."""
-        return self.stream.read(max_bytes, current_exchange.get().get_timeout(timeout, httpcore.ReadTimeout))
+        exchange = current_exchange.get()
+        data = self.stream.read(max_bytes, exchange.get_timeout(timeout, httpcore.ReadTimeout))
+        if data and exchange.times_server:
+            exchange.server_seconds = _get_server_seconds(self.stream.get_extra_info("socket"))
+        return data
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
         """Write within the deadline. The first write checks the exchange's permit."""
@@ -92,6 +107,19 @@ class GuardedStream(httpcore.NetworkStream):
     def get_extra_info(self, info: str) -> object:
         """Delegate to the wrapped stream."""
         return self.stream.get_extra_info(info)
+
+
+def _get_server_seconds(connection: socket.socket) -> float | None:
+    """Return the time from the last byte sent to the last byte received, by the kernel's clock. Linux only.
+
+    Unlike a clock that this process reads, it does not include waiting for the CPU or the GIL.
+    """
+    if sys.platform != "linux":
+        return None
+    tcp_info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_DATA_TIMES.size)
+    sent_ms_ago, received_ms_ago = TCP_INFO_DATA_TIMES.unpack(tcp_info)
+    is_recorded = sent_ms_ago or received_ms_ago  # some sandboxed kernels report zeros
+    return max(int(sent_ms_ago - received_ms_ago), 0) / 1000 if is_recorded else None
 
 
 class GuardedBackend(httpcore.NetworkBackend):
