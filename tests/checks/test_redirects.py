@@ -1,5 +1,9 @@
 """URL checks of a site that redirects."""
 
+import sys
+import time
+from types import SimpleNamespace
+
 import pytest
 
 from apps.checks.url_checks import run_check
@@ -180,7 +184,6 @@ def test_time_that_the_portal_waits_for_its_cpu_is_not_latency(environment, site
 
     def read_body_and_stall(*args):
         body = read_body(*args)
-        time.sleep(0.02)  # longer than a tick of the kernel's clock
         monkeypatch.setattr(http_client, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 3600))
         return body
 

@@ -22,6 +22,7 @@ STORED_FIELDS = (
     "verification_reason",
     "verification_coverage",
     "passed_verification",
+    "failed_previous_attempt",
     "adverse_evidence_at",
 )
 
@@ -52,9 +53,10 @@ def store(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state
     old_values = [getattr(deployment, name) for name in STORED_FIELDS]
     if verdict.state == VerificationState.VERIFIED:
         deployment.passed_verification, deployment.adverse_evidence_at = True, None
-        deployment.verification_coverage = verdict.coverage
+        deployment.verification_coverage, deployment.failed_previous_attempt = verdict.coverage, False
     elif verdict.state == VerificationState.FAILED:
         deployment.passed_verification = False
+        deployment.failed_previous_attempt = keep_state
     elif verdict.looks_faulty and not verdict.may_have_other_cause:
         deployment.passed_verification, deployment.adverse_evidence_at = False, now
     if not keep_state:

@@ -24,8 +24,8 @@ from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 
 logger = logging.getLogger(__name__)
 
-# `tcpi_last_data_sent` and `tcpi_last_data_recv` in Linux's `struct tcp_info`, both in milliseconds before now.
-TCP_INFO_DATA_TIMES = struct.Struct("=44xI4xI")
+# `tcpi_snd_mss`, `tcpi_last_data_sent` and `tcpi_last_data_recv` of Linux's `struct tcp_info`.
+TCP_INFO_FIELDS = struct.Struct("=16xI24xI4xI")
 
 
 class PermitWithdrawnError(Exception):
@@ -116,10 +116,14 @@ def _get_server_seconds(connection: socket.socket) -> float | None:
     """
     if sys.platform != "linux":
         return None
-    tcp_info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_DATA_TIMES.size)
-    sent_ms_ago, received_ms_ago = TCP_INFO_DATA_TIMES.unpack(tcp_info)
-    is_recorded = sent_ms_ago or received_ms_ago  # some sandboxed kernels report zeros
-    return max(int(sent_ms_ago - received_ms_ago), 0) / 1000 if is_recorded else None
+    try:
+        tcp_info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_FIELDS.size)
+        segment_size, sent_ms_ago, received_ms_ago = TCP_INFO_FIELDS.unpack(tcp_info)
+    except (OSError, struct.error):  # an emulated kernel may lack the option
+        return None
+    if not segment_size:  # or fill in only some of its fields
+        return None
+    return max(int(sent_ms_ago - received_ms_ago), 0) / 1000
 
 
 class GuardedBackend(httpcore.NetworkBackend):
