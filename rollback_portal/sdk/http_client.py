@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import threading
 import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -296,7 +297,9 @@ def _perform_request(request: Request, limits: Limits, started_at: float, fresh:
     httpx_request = _build_httpx_request(request)
     keepalive_connections = 0 if fresh else 20
     ca_pem = request.route.authority
-    http_transport = _get_transport(keepalive_connections, ca_pem, request.route.client_certificate, request.route.pool)
+    client_certificate = request.route.client_certificate
+    with _transport_lock:  # otherwise each of a process's first concurrent requests loads the CA bundle
+        http_transport = _get_transport(keepalive_connections, ca_pem, client_certificate, request.route.pool)
     response = http_transport.handle_request(httpx_request)
     try:
         body = _read_body(request, response.headers, response.stream, limits)  # type: ignore[arg-type]  # a sync stream
@@ -378,7 +381,11 @@ class _GuardedTransport(httpx.HTTPTransport):
 
 MAX_CACHED_TRANSPORTS = 100  # one per CA and client certificate; evicted ones are recreated on demand
 _get_transport = lru_cache(maxsize=MAX_CACHED_TRANSPORTS)(_GuardedTransport)
+_transport_lock = threading.Lock()
 if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=_transport_lock.acquire, after_in_parent=_transport_lock.release, after_in_child=_transport_lock.release
+    )
     os.register_at_fork(after_in_child=_get_transport.cache_clear)
 
 
