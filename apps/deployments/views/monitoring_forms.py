@@ -25,7 +25,7 @@ from apps.providers.views.forms import SecretTextarea
 class HeadersField(forms.CharField):
     """Secret headers, entered as one “Name: value” per line and never rendered again."""
 
-    widget = SecretTextarea({"rows": 2, "class": "code", "autocomplete": "off", "spellcheck": "false"})
+    widget = SecretTextarea({"rows": 2, "class": "mono", "autocomplete": "off", "spellcheck": "false"})
 
     def to_python(self, value: object) -> Any:
         lines = [line.partition(":") for line in (super().to_python(value) or "").splitlines() if line.strip()]
@@ -42,7 +42,7 @@ class MonitoringForm(forms.Form):
         label="Paths",
         required=False,
         widget=forms.Textarea(
-            {"rows": 3, "class": "code", "placeholder": "/api/orders", "autocapitalize": "none", "spellcheck": "false"}
+            {"rows": 3, "class": "mono", "placeholder": "/api/orders", "autocapitalize": "none", "spellcheck": "false"}
         ),
         help_text=f"Up to {MAX_PATHS}, one per line. Choose pages that run your code and use the database. If empty, "
         "only the version endpoint or the home page is checked.",
