@@ -34,7 +34,7 @@ def scrape_samples() -> dict[str, float]:
 
 def test_metrics_report_database_workers_probes_and_disk(db: None, settings: Any, tmp_path: Path) -> None:
     settings.METRICS_TOKEN, settings.DATA_DIR = TOKEN, tmp_path
-    environment = EnvironmentFactory()
+    environment = EnvironmentFactory(public_url="https://shop.example.com")
     overdue_at = timezone.now() - timezone.timedelta(minutes=5)
     Probe.objects.create(organisation_id=environment.organisation_id, environment=environment, next_at=overdue_at)
     values = scrape_samples()
