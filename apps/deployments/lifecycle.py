@@ -26,7 +26,7 @@ from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.freezes.lifting import lift, request_lift
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, EnvironmentConnection, Service
-from apps.deployments.monitoring import MONITORING_SOURCE, MonitoringChange
+from apps.deployments.monitoring import MONITORING_SOURCE, PREVIOUS_THRESHOLD_KEY, MonitoringChange
 from apps.deployments.monitoring_settings import save_monitoring
 from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.production.live_release import (
@@ -42,7 +42,7 @@ from apps.deployments.runner_assignments import authorise_runner, describe_runne
 from apps.deployments.service_description import change_service
 from apps.deployments.verification import DEFAULT_VERIFICATION_MINUTES, PUBLIC_URL_SOURCE
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import DetailValue, record_event
 
 KIND_CHANGE_CONTROL = "environment.kind"
 
@@ -176,7 +176,7 @@ def change_environment(
     if name is not None:
         rename_environment(environment, name, by=by)
     changes = []
-    old_kind, old_url = environment.kind, environment.public_url
+    old_kind, old_url, old_threshold = environment.kind, environment.public_url, environment.error_limit_percent
     old_sources = _get_sources(environment)  # its URLs and connections, so that the event can list the changed ones
     if kind is not None:
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
@@ -197,10 +197,10 @@ def change_environment(
         if monitoring_changes or PUBLIC_URL_SOURCE in changed_sources:
             environment.monitoring_revision += 1
         environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes", "monitoring_revision"])
-        names = get_environment_names(environment)
-        record_event(
-            events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), sources=changed_sources, **names
-        )
+        details: dict[str, DetailValue] = {"changes": ", ".join(changes), "sources": changed_sources}
+        if environment.error_limit_percent != old_threshold:
+            details[PREVIOUS_THRESHOLD_KEY] = old_threshold
+        record_event(events.ENVIRONMENT_CHANGED, environment, details, by=by, **get_environment_names(environment))
     return environment
 
 

@@ -13,6 +13,7 @@ MAX_WARM_UP_SECONDS = 3600
 MAX_PATHS = 10
 MAX_PATH_LENGTH = 300
 SECONDS_PER_DAY = 24 * 60 * 60
+PREVIOUS_THRESHOLD_KEY = "previous_error_threshold_percent"  # in the details of an audit event that changed it
 MONITORING_SOURCE = "monitoring"  # in the `sources` of an audit event, if these settings changed
 
 

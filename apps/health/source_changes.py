@@ -10,7 +10,9 @@ from django.db.models import Max, Q
 
 from apps.deployments.events import ENVIRONMENT_CHANGED
 from apps.deployments.models import Environment
+from apps.deployments.monitoring import PREVIOUS_THRESHOLD_KEY
 from apps.providers import events as connection_events
+from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event
 
 
@@ -29,6 +31,17 @@ def find_last_change(environment: Environment, sources: Collection[str], now: da
         changes |= match_connection_changes(binding.connection_id)
     matches = Event.objects.filter(changes, organisation_id=environment.organisation_id, occurred_at__lte=now)
     return matches.aggregate(latest=Max("occurred_at"))["latest"]
+
+
+def get_error_threshold_at(environment: Environment, at: datetime | None) -> float:
+    """Return the error threshold that applied at a past time, or the current one for None. At most one query."""
+    if at is None or not environment.monitoring_revision:
+        return environment.error_limit_percent
+    later_changes = get_events_about(environment).filter(
+        kind=ENVIRONMENT_CHANGED.name, occurred_at__gt=at, details__has_key=PREVIOUS_THRESHOLD_KEY
+    )
+    change = later_changes.order_by("occurred_at").first()
+    return float(change.details[PREVIOUS_THRESHOLD_KEY]) if change else environment.error_limit_percent
 
 
 def match_connection_changes(connection_id: UUID) -> Q:

@@ -2,12 +2,14 @@
 
 import pytest
 from cryptography.fernet import Fernet
+from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.monitoring import MonitoringChange
 from apps.deployments.monitoring_models import MonitoringHeaders
 from apps.deployments.monitoring_settings import clean_paths, load_headers
+from apps.health.source_changes import get_error_threshold_at
 from apps.providers.connections import key_rotation
 from apps.timeline.models import Event
 from tests.deployments.conftest import make_api_client, make_browser
@@ -105,6 +107,16 @@ def test_patch_keeps_omitted_settings_and_records_each_change(patch):
         ("monitored paths /cart, warm-up 90s, checks only around releases and incidents", ["monitoring"]),
         ("check interval 60s, error threshold 0%", ["monitoring"]),
     ]
+
+
+def test_past_charts_keep_the_threshold_of_their_time(production, patch):
+    times = []
+    for percent in (5, 0):
+        times.append(timezone.now())
+        patch(monitoring={"error_threshold_percent": percent})
+    production.refresh_from_db()
+
+    assert [get_error_threshold_at(production, at) for at in (*times, timezone.now(), None)] == [1, 5, 0, 0]
 
 
 def test_api_rejects_invalid_settings_without_quoting_a_secret(patch):

@@ -14,6 +14,7 @@ from django.db.models import F
 from apps.deployments.models import Deployment, Environment
 from apps.health.definition import HOME_PATH
 from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.source_changes import get_error_threshold_at
 from apps.health.statistics import compute_known_median
 from apps.health.window import Window
 
@@ -129,6 +130,7 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], en
     """Return a chart for each metric that each source (the public URL or a monitoring connection) has measured."""
     if observation.window is None:
         return []
+    error_threshold = get_error_threshold_at(environment, observation.finished_at)
     charts = []
     # Reverse alphabetical order puts the public URL, whose source is "url", first.
     for source in sorted({sample.source for sample in samples}, reverse=True):
@@ -137,7 +139,7 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], en
             charted_samples = _select_worst_path(metric, source_samples)
             if metric.aggregate(charted_samples) is None:
                 continue
-            threshold = environment.error_limit_percent if metric is ERROR_RATE else None
+            threshold = error_threshold if metric is ERROR_RATE else None
             charts.append(
                 _build_chart(metric, charted_samples, observation.window, observation.baseline_version, threshold)
             )

@@ -14,6 +14,7 @@ from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
 from apps.deployments.targets.suspects import get_go_live
 from apps.health.readings import Point, Readings, exceeds_threshold, get_error_rate_series, get_readings
+from apps.health.source_changes import get_error_threshold_at
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -100,7 +101,7 @@ def build_chart(
     chart_start = _get_chart_start(incident, released_at, chart_end)
 
     environment = incident.environment
-    threshold = environment.error_limit_percent
+    threshold = get_error_threshold_at(environment, incident.resolved_at)
     points = get_error_rate_series(environment, chart_start, chart_end)
     metrics = get_readings(environment, released_at, as_of)
     if metrics.at and _ends_at(points, metrics.at):
