@@ -305,7 +305,7 @@ def test_connection_check_reports_resolution_and_suggests_names(
     simulators.update_settings("prometheus", scrape_seconds=60, status_label="status")
     findings = {finding.code: finding for finding in prometheus.check_connection(access)}
     assert (findings["error_rate"].level, findings["latency_p95"].level) == ("warning", "ok")
-    assert "status_label to “status”" in findings["error_rate"].message
+    assert "“Status code label” to “status”" in findings["error_rate"].message
     assert "every 60 seconds" in findings["latency_p95"].message
 
 

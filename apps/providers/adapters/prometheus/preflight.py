@@ -8,7 +8,7 @@ from dataclasses import replace
 from apps.providers.adapters.prometheus import expressions, measurements
 from apps.providers.adapters.prometheus.client import API, query_value
 from rollback_portal.sdk.check_support import CONNECTION_CHECK_PARAMETERS, build_measurement_finding
-from rollback_portal.sdk.contract import Check, ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.contract import Check, ConnectionConfig, Field, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 # The names that common exporters use. The README says which exporter each belongs to.
@@ -38,7 +38,7 @@ COMMON_DURATION_SETTINGS = tuple(
 )
 
 
-def run_checks(access: ConnectionConfig, error_rate: Check, latency: Check) -> list[Finding]:
+def run_checks(access: ConnectionConfig, error_rate: Check, latency: Check, fields: Sequence[Field]) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
         query_value(access, "vector(1)", "The test query")
@@ -48,7 +48,7 @@ def run_checks(access: ConnectionConfig, error_rate: Check, latency: Check) -> l
             (latency, measurements.measure_latency_p95, expressions.select_durations, COMMON_DURATION_SETTINGS),
         ):
             result = measure(check, access, CONNECTION_CHECK_PARAMETERS)
-            advice = _suggest_settings(access, select, candidates) if result.requests is None else ""
+            advice = _suggest_settings(access, select, candidates, fields) if result.requests is None else ""
             findings.append(build_measurement_finding(check, result, advice))
     except ProviderError as error:
         return [Finding.from_error(error, "sign-in")]
@@ -66,11 +66,14 @@ def _suggest_settings(
     access: ConnectionConfig,
     select: Callable[[ConnectionConfig, Mapping[str, object]], expressions.Metric],
     candidates: Sequence[Mapping[str, str]],
+    fields: Sequence[Field],
 ) -> str:
     """Return advice that names the first of the `candidates` for which the server has series."""
     for settings in candidates:
         metric = select(replace(access, settings={**access.settings, **settings}), {})
         if metric != select(access, {}) and query_value(access, f"count({metric.counter})", "The series count").value:
-            changes = " and ".join(f"{name} to “{value}”" for name, value in settings.items())
+            changes = " and ".join(
+                f"“{field.label}” to “{settings[field.name]}”" for field in fields if field.name in settings
+            )
             return f"Prometheus has a similar metric. To use it, set {changes}."
     return "Check the metric names and labels, and that the target is up and has served a request."

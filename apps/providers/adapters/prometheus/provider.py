@@ -73,7 +73,7 @@ class Prometheus(ReadOnlyProvider):
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check that the server responds and that the metrics exist."""
-        return preflight.run_checks(access, self.get_check("error_rate"), self.get_check("latency_p95"))
+        return preflight.run_checks(access, self.get_check("error_rate"), self.get_check("latency_p95"), self.settings)
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation: a custom expression must contain the window placeholder."""
