@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
+from itertools import takewhile
 from typing import NamedTuple
 
 MIN_WINDOW = timedelta(minutes=1)
 MAX_WINDOW = timedelta(minutes=5)
 MIN_SAMPLE_SIZE = 30  # the window grows towards MAX_WINDOW until it holds this many requests
-MAX_ROUNDS_PER_WINDOW = 30  # MIN_WINDOW at the shortest probe interval, or MIN_SAMPLE_SIZE single requests
+# MIN_WINDOW at the shortest probe interval, or MIN_SAMPLE_SIZE single requests, and one more to recognise an outage.
+MAX_ROUNDS_PER_WINDOW = 31
+MIN_RECOVERY_ROUNDS = 6
+MIN_OUTAGE_REQUESTS = 2  # a single failure may be one of many scattered ones
 
 
 class ErrorSample(NamedTuple):
     """Request and failure counts. `measured_at` is the time of the latest round, and `span` reaches to the earliest.
 
-    `live_since` identifies the release that was live.
+    `live_since` is that of the `ProbeRound`.
     """
 
     request_count: int
@@ -41,9 +45,9 @@ class ErrorSample(NamedTuple):
 def sum_window(rounds: Iterable[ErrorSample]) -> ErrorSample | None:
     """Total the requests and failures of the latest probe rounds, or return None if the last round sent no requests.
 
-    `rounds` is newest first. The window never mixes two releases.
+    `rounds` is newest first. The window never mixes two releases, or a release with its warm-up.
     """
-    samples = iter(rounds)
+    samples = iter(_drop_recovered_outage(list(rounds)))
     latest = next(samples, None)
     if latest is None or not latest.request_count:
         return None
@@ -62,3 +66,15 @@ def sum_window(rounds: Iterable[ErrorSample]) -> ErrorSample | None:
         failure_count += sample.failure_count
         window_length = age
     return ErrorSample(request_count, failure_count, window_end, latest.live_since, window_length)
+
+
+def _drop_recovered_outage(rounds: Sequence[ErrorSample]) -> Sequence[ErrorSample]:
+    """Return the rounds since a total outage if they all succeeded for MIN_WINDOW, and otherwise all rounds."""
+    successes = list(takewhile(lambda sample: not sample.failure_count, rounds))
+    outage = list(takewhile(lambda sample: sample.failure_count == sample.request_count, rounds[len(successes) :]))
+    has_recovered = (
+        sum(sample.failure_count for sample in outage) >= MIN_OUTAGE_REQUESTS
+        and len(successes) >= MIN_RECOVERY_ROUNDS
+        and successes[0].measured_at - outage[0].measured_at >= MIN_WINDOW
+    )
+    return successes if has_recovered else rounds

@@ -39,8 +39,9 @@ class StoredProcess(TypedDict):
 class ProbeRound(OrganisationRow):
     """One round of synthetic checks: the requests that count, their failures, the highest latency and the version.
 
-    `paths` has a `StoredPathResult` for each path that was measured. `live_since` identifies the release that was live.
-    Both are empty in the rounds of earlier versions, whose latency does not include redirects.
+    `paths` has a `StoredPathResult` for each path that was measured. `live_since` is when the release went live or,
+    in rounds after its warm-up, when that ended. Both are empty in the rounds of earlier versions, whose latency does
+    not include redirects.
     """
 
     environment = TenantForeignKey("deployments.Environment", related_name="probe_rounds", on_delete=models.CASCADE)

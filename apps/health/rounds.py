@@ -10,6 +10,7 @@ from uuid import UUID
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 
 from apps.deployments.models import Deployment, Environment
+from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, StoredPathResult, VerificationSample
 from apps.health.probing import PathResult, total_by_path
 
@@ -42,11 +43,12 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
     totals = total_by_path(results)
     measured = [path for path in totals if path.requests]
     latencies = [round(result.latency_ms) for result in results if result.latency_ms is not None]
+    warm_up_end = get_warm_up_end(environment)
     return ProbeRound(
         organisation_id=environment.organisation_id,
         environment=environment,
         at=at,
-        live_since=environment.live_since,
+        live_since=warm_up_end if warm_up_end and at >= warm_up_end else environment.live_since,
         requests=sum(path.requests for path in measured),
         failures=sum(path.failures for path in measured),
         slowest_ms=max(latencies, default=None),
