@@ -9,6 +9,7 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import dropwhile
 
 from django.db.models import QuerySet
 
@@ -69,7 +70,8 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
         samples = loader.load_observed(candidate)
         if candidate == usable_previous:  # the last rounds of any other release may show why it was replaced
             rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
-            samples = _prefer_rounds(samples, loader.load_rounds(candidate, rollout_start))
+            warm_up_end = candidate.started_at + timedelta(seconds=environment.monitoring.warm_up_seconds)
+            samples = _prefer_rounds(samples, _drop_start_up(loader.load_rounds(candidate, rollout_start), warm_up_end))
         if samples:
             name = "its earlier attempt" if candidate.deployment == period.deployment else candidate.deployment.version
             return Baseline(_copy_as_baseline(samples), name, was_failing)
@@ -200,6 +202,11 @@ def _find_last_verified(
         if not is_faulty(observation.live_period.deployment):
             return observation
     return None
+
+
+def _drop_start_up(samples: list[VerificationSample], warm_up_end: datetime) -> list[VerificationSample]:
+    """Return the samples from the first success after the warm-up."""
+    return list(dropwhile(lambda sample: sample.measured_at < warm_up_end or sample.failures, samples))
 
 
 def _prefer_rounds(

@@ -85,6 +85,17 @@ def test_much_slower_release_fails_against_the_probe_history(team):
     assert get_observation(release).samples.filter(is_baseline=True).count() == MAX_SAMPLES_PER_SERIES
 
 
+def test_start_up_of_the_previous_release_is_not_in_the_baseline(team):
+    team.configure(probe={"warm_up_seconds": 15})
+    team.deploy("v1")
+    record_probe_hour(team)
+    rounds = team.environment.probe_rounds
+    rounds.filter(pk=rounds.order_by("at")[1].pk).update(failures=1)
+    release = team.deploy("v2")
+
+    assert "0 of 358 with v1" in team.run(release, 150).reason
+
+
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
     team.configure(probe={"times": 3})
     assert team.run(team.deploy("v1")).state == "verified"
