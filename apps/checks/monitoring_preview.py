@@ -134,6 +134,7 @@ def _explain(result: PathResult) -> PathPreview:
 
 def _get_advice(result: PathResult) -> str:
     chain = result.chain
+    alternative = "" if chain.final.via_runner else ", or add a secret header"  # a runner cannot send one
     if not result.is_counted:
         return result.advice if chain.final.dns_resolved else "Check the host name in the public URL."
     if chain.status is None:
@@ -141,13 +142,13 @@ def _get_advice(result: PathResult) -> str:
     if chain.stop_reason:
         return "Fix the redirect, or use another path."
     if chain.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-        return "Use a path that needs no sign-in, or add a secret header."
+        return f"Use a path that needs no sign-in{alternative}."
     if chain.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         return "The application or its proxy returned an error. Check their logs."
     if result.failed:
         return "Check the path. It must answer a GET request without an error."
     if result.page.rstrip("/") != result.path.partition("?")[0].rstrip("/") and len(chain.hops) > 1:
-        return f"This measures {result.page}. If that is a sign-in page, use a public path or add a secret header."
+        return f"This measures {result.page}. If that is a sign-in page, use a public path{alternative}."
     return ""
 
 

@@ -38,6 +38,7 @@ ADVICE = {
         "a secret header."
     ),
 }
+RUNNER_ADVICE = "Use a URL and path that the application answers directly. A runner cannot send secret headers."
 
 
 @dataclass(frozen=True)
@@ -83,7 +84,9 @@ class PathResult:
     def advice(self) -> str:
         """What to change so that the result counts, or "" if it does."""
         responder = self.chain.responder
-        return "" if responder is None or self.is_counted else ADVICE[responder]
+        if responder is None or self.is_counted:
+            return ""
+        return RUNNER_ADVICE if self.chain.final.via_runner and responder is not Responder.CACHE else ADVICE[responder]
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,11 @@ import pytest
 from apps.checks import monitoring_preview
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.monitoring import Monitoring, MonitoringChange
+from apps.health.http import ProbeResult
+from apps.health.probing import PathResult
+from apps.health.redirects import RedirectChain
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.http_client import Response
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client
@@ -51,6 +55,15 @@ def test_each_path_is_explained_and_nothing_is_saved(shop, site, run_test):
     assert body["daily_requests"] == 8 * 1440
     shop.refresh_from_db()
     assert shop.monitoring == Monitoring()
+
+
+@pytest.mark.parametrize("via_runner", [False, True])
+@pytest.mark.parametrize("scheme", ["Basic", "Bearer"])
+def test_secret_header_is_suggested_only_where_it_can_be_sent(scheme, via_runner):
+    response = Response("site", 401, {"www-authenticate": scheme}, b"", 0.01)
+    chain = RedirectChain([ProbeResult("http://shop.test/", response, via_runner=via_runner)])
+
+    assert ("add a secret header" in monitoring_preview._get_advice(PathResult("/", chain))) is not via_runner
 
 
 def test_stored_headers_are_not_sent_to_an_unsaved_origin(shop, site, run_test):
