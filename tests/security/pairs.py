@@ -89,6 +89,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "import_deployments": "deployments:import_deployments",
     "create_deployment": "deployments:create_deployment",
     "set_deployment_status": "deployments:update_status",
+    "verify_deployment": "deployments:verify_deployment",
     "list_redeployments": "deployments:redeployments",
     "create_redeployment": "POST deployments:redeployments",
     "list_freezes": "freezes:list",

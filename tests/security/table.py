@@ -353,6 +353,7 @@ DEPLOYMENTS = {
     "deployments:import_deployments": requires(REGISTER_DEPLOYMENTS, body={"text": "version,date\nv3,2026-01-01"}),
     "deployments:create_deployment": requires(REGISTER_DEPLOYMENTS, body={"version": "v3", "reference": "dpl_3"}),
     "deployments:update_status": requires(REGISTER_DEPLOYMENTS, body={**REASON, "good": "no"}),
+    "deployments:verify_deployment": requires(REGISTER_DEPLOYMENTS),
     "deployments:sync_targets": requires(REGISTER_DEPLOYMENTS),
     "readiness:check": requires(PROPOSE, MAY_APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER),
     "api:get_environment_readiness": api_read(SEE),
@@ -390,6 +391,7 @@ DEPLOYMENTS = {
         service=True,
         body={"service": "{service}", "environment": "{environment}", "reference": "dpl_3", "version": "v3"},
     ),
+    "api:verify_deployment": api_write(REGISTER_DEPLOYMENTS, service=True),
     "api:set_deployment_status": api_write(REGISTER_DEPLOYMENTS, body={**REASON, "good": False}),
     "api:ask_gate": api_read(
         *RELEASE_PERMISSIONS, query={"service": "{service}", "environment": "{environment}", "version": "v2"}

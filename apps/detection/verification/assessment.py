@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
 from statistics import median
@@ -158,7 +158,7 @@ class Series:
 
     def _has_error_regression(self) -> bool:
         samples = self._without_restart
-        if self._compare_errors(samples).outcome is not Outcome.REGRESSION:
+        if self._compare_errors(self._count_with_cache_hits(samples)).outcome is not Outcome.REGRESSION:
             return False
         if self.is_final:
             return True
@@ -169,8 +169,8 @@ class Series:
 
     def _find_doubt(self) -> Finding | None:
         """Return a finding if no regression is proven, but a figure is not normal either."""
-        if self.errors.percent > self.threshold_percent:
-            other_errors = count_errors(self._without_restart)
+        if self._count_with_cache_hits(self.measurements).percent > self.threshold_percent:
+            other_errors = self._count_with_cache_hits(self._without_restart)
             if (restart := self.interruptions.restart) and other_errors.percent <= self.threshold_percent:
                 duration = format_duration(restart.length + self.window.sample_interval)
                 # Before the window ends, an outage in the last samples is usually the switch to the next release.
@@ -221,7 +221,7 @@ class Series:
             return Finding(Status.IN_DOUBT, self._describe_problem(SampleProblem.INCOMPLETE))
         if not self._covers_window():
             return self._explain_gap()
-        if self._compare_errors(self.measurements).outcome is Outcome.NO_REGRESSION:
+        if self._compare_errors(self.errors).outcome is Outcome.NO_REGRESSION:
             return None
         if not self.errors.requests:
             return Finding(Status.NO_EVIDENCE, "It counted no requests.")
@@ -277,12 +277,15 @@ class Series:
             return next((sample.page for sample in reversed(self.measurements) if sample.page), self.key.path)
         return LIVE_TRAFFIC if Traffic.of(self.measurements).has_visitors else ""
 
-    def _compare_errors(self, samples: Sequence[VerificationSample]) -> statistics.ErrorComparison:
+    def _count_with_cache_hits(self, samples: Sequence[VerificationSample]) -> ErrorCounts:
+        """Count errors as visitors saw them. Otherwise the only failure of a cached path would be a rate of 100%."""
+        errors = count_errors(samples)
+        sample_size = max((sample.requests for sample in samples), default=0)
+        return replace(errors, requests=errors.requests + sample_size * len(self._filter(SampleProblem.CACHED)))
+
+    def _compare_errors(self, errors: ErrorCounts) -> statistics.ErrorComparison:
         return statistics.compare_errors(
-            count_errors(samples),
-            self.baseline_errors,
-            threshold_percent=self.threshold_percent,
-            progress=self.progress,
+            errors, self.baseline_errors, threshold_percent=self.threshold_percent, progress=self.progress
         )
 
     def _filter(self, *problems: SampleProblem) -> list[VerificationSample]:

@@ -157,6 +157,12 @@ def test_path_with_too_few_requests_asks_for_a_longer_window_although_another_so
     assert not judge(path(), readings(1.4)).may_resolve
 
 
+@pytest.mark.parametrize(("failing_since", "state"), [(END, "verified"), (END - 60, "failed")])
+def test_cached_path_that_fails_is_judged_against_all_its_requests(failing_since, state):
+    hits = [sample for sample in unusable_path("/", "cached") if sample.measured_at < at(failing_since)]
+    assert judge(hits, path(since=failing_since, failures=3), path("/cart")).state == state
+
+
 def test_twelve_requests_do_not_verify_a_release():
     verdict = judge(readings(1.4))
     assert (verdict.state, verdict.may_resolve, verdict.looks_faulty) == ("inconclusive", True, False)
