@@ -1713,8 +1713,10 @@ CREATE TABLE public.detection_standingagreement (
     covers_verification boolean DEFAULT false NOT NULL,
     starts_at timestamp with time zone,
     configuration_hash character varying(64) DEFAULT ''::character varying NOT NULL,
+    monitoring_revision integer DEFAULT 0 NOT NULL,
     CONSTRAINT configuration_hash_is_a_digest CHECK (((configuration_hash)::text ~ '^([0-9a-f]{64})?$'::text)),
-    CONSTRAINT detection_standingagreement_every_minutes_check CHECK ((every_minutes >= 0))
+    CONSTRAINT detection_standingagreement_every_minutes_check CHECK ((every_minutes >= 0)),
+    CONSTRAINT detection_standingagreement_monitoring_revision_check CHECK ((monitoring_revision >= 0))
 );
 
 CREATE FUNCTION public.require_covered_drill(run public.rollbacks_rollback, agreement public.detection_standingagreement, plan jsonb) RETURNS void
@@ -2429,7 +2431,10 @@ CREATE TABLE public.checks_probe (
     organisation_id uuid NOT NULL,
     environment_id uuid NOT NULL,
     next_at timestamp with time zone NOT NULL,
-    failing boolean NOT NULL
+    failing boolean NOT NULL,
+    monitoring_revision integer DEFAULT 0 NOT NULL,
+    rescheduled_at timestamp with time zone,
+    CONSTRAINT checks_probe_monitoring_revision_check CHECK ((monitoring_revision >= 0))
 );
 
 CREATE TABLE public.checks_proberound (
@@ -2442,6 +2447,8 @@ CREATE TABLE public.checks_proberound (
     slowest_ms integer,
     version character varying(100) NOT NULL,
     detail character varying(300) NOT NULL,
+    paths jsonb DEFAULT '{}'::jsonb NOT NULL,
+    live_since timestamp with time zone,
     CONSTRAINT checks_proberound_failures_check CHECK ((failures >= 0)),
     CONSTRAINT checks_proberound_requests_check CHECK ((requests >= 0)),
     CONSTRAINT checks_proberound_slowest_ms_check CHECK ((slowest_ms >= 0))
@@ -2516,6 +2523,7 @@ CREATE TABLE public.communications_dailychecksummary (
     date date NOT NULL,
     requests integer NOT NULL,
     failures integer NOT NULL,
+    error_threshold_percent double precision DEFAULT 1.0 NOT NULL,
     CONSTRAINT communications_dailychecksummary_failures_check CHECK ((failures >= 0)),
     CONSTRAINT communications_dailychecksummary_requests_check CHECK ((requests >= 0))
 );
@@ -2948,6 +2956,12 @@ CREATE TABLE public.deployments_deployment (
     stored_image_report jsonb,
     image_missing_until timestamp with time zone,
     next_image_check_at timestamp with time zone,
+    verification_coverage character varying(100) DEFAULT ''::character varying NOT NULL,
+    verification_attempt integer DEFAULT 0 NOT NULL,
+    passed_verification boolean DEFAULT false NOT NULL,
+    adverse_evidence_at timestamp with time zone,
+    failed_previous_attempt boolean DEFAULT false NOT NULL,
+    CONSTRAINT deployments_deployment_verification_attempt_check CHECK ((verification_attempt >= 0)),
     CONSTRAINT times_are_plausible CHECK ((((deployed_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (deployed_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((served_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (served_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((went_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (went_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((already_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (already_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))),
     CONSTRAINT verification_state_is_known CHECK (((verification_state)::text = ANY ((ARRAY[''::character varying, 'pending'::character varying, 'verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))
 );
@@ -2978,6 +2992,8 @@ CREATE TABLE public.deployments_environment (
     verification_minutes smallint DEFAULT 30 NOT NULL,
     requires_verification_in_id uuid,
     requires_rollback_readiness boolean DEFAULT false NOT NULL,
+    monitoring_revision integer DEFAULT 0 NOT NULL,
+    CONSTRAINT deployments_environment_monitoring_revision_check CHECK ((monitoring_revision >= 0)),
     CONSTRAINT deployments_environment_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT environment_is_not_its_own_prerequisite CHECK ((NOT ((requires_verification_in_id = id) AND (requires_verification_in_id IS NOT NULL)))),
     CONSTRAINT times_are_plausible CHECK (((live_since >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (live_since <= '2200-01-01 00:00:00+00'::timestamp with time zone))),
@@ -3039,6 +3055,13 @@ CREATE TABLE public.deployments_liveperiod (
     CONSTRAINT live_period_ends_after_start CHECK ((ended_at >= started_at))
 );
 
+CREATE TABLE public.deployments_monitoringheaders (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    ciphertext text NOT NULL,
+    environment_id uuid NOT NULL
+);
+
 CREATE TABLE public.deployments_occupancy (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -3097,7 +3120,9 @@ CREATE TABLE public.deployments_registryimage (
     former_digests character varying(200)[] NOT NULL,
     checked_at timestamp with time zone NOT NULL,
     expires_at timestamp with time zone NOT NULL,
-    retry_at timestamp with time zone
+    retry_at timestamp with time zone,
+    conclusive_state character varying(20) DEFAULT ''::character varying NOT NULL,
+    conclusive_at timestamp with time zone
 );
 
 CREATE TABLE public.deployments_release (
@@ -3220,6 +3245,10 @@ CREATE TABLE public.detection_releaseobservation (
     previous_was_failing boolean,
     next_check_at timestamp with time zone,
     next_metrics_at timestamp with time zone,
+    attempt integer DEFAULT 0 NOT NULL,
+    extension_seconds integer DEFAULT 0 NOT NULL,
+    CONSTRAINT detection_releaseobservation_attempt_check CHECK ((attempt >= 0)),
+    CONSTRAINT detection_releaseobservation_extension_seconds_check CHECK ((extension_seconds >= 0)),
     CONSTRAINT finished_observation_has_a_verdict CHECK ((((finished_at IS NULL) AND ((state)::text = 'pending'::text)) OR ((finished_at IS NOT NULL) AND ((state)::text = ANY ((ARRAY['verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))))
 );
 
@@ -3249,10 +3278,19 @@ CREATE TABLE public.detection_verificationsample (
     error_events_per_minute double precision,
     problem character varying(20) NOT NULL,
     detail character varying(300) NOT NULL,
+    path character varying(300) DEFAULT ''::character varying NOT NULL,
+    page character varying(300) DEFAULT ''::character varying NOT NULL,
+    unavailable integer DEFAULT 0 NOT NULL,
+    delay_seconds integer DEFAULT 0 NOT NULL,
+    requests_per_minute double precision,
+    probes_per_minute double precision DEFAULT 0.0 NOT NULL,
+    processes jsonb DEFAULT '{}'::jsonb NOT NULL,
     CONSTRAINT detection_verificationsample_client_errors_check CHECK ((client_errors >= 0)),
+    CONSTRAINT detection_verificationsample_delay_seconds_check CHECK ((delay_seconds >= 0)),
     CONSTRAINT detection_verificationsample_failures_check CHECK ((failures >= 0)),
     CONSTRAINT detection_verificationsample_requests_check CHECK ((requests >= 0)),
     CONSTRAINT detection_verificationsample_span_seconds_check CHECK ((span_seconds >= 0)),
+    CONSTRAINT detection_verificationsample_unavailable_check CHECK ((unavailable >= 0)),
     CONSTRAINT sample_failures_within_requests CHECK ((failures <= requests))
 );
 
@@ -3764,6 +3802,7 @@ CREATE TABLE public.readiness_environmentreadiness (
     throttled_until timestamp with time zone,
     lease_expires_at timestamp with time zone,
     is_urgent boolean DEFAULT false NOT NULL,
+    check_records jsonb DEFAULT '{}'::jsonb NOT NULL,
     CONSTRAINT readiness_is_known CHECK (((state)::text = ANY ((ARRAY['not_ready'::character varying, 'at_risk'::character varying, 'unknown'::character varying, 'ready'::character varying])::text[])))
 );
 
@@ -4633,6 +4672,15 @@ ALTER TABLE ONLY public.deployments_liveperiod
 
 ALTER TABLE ONLY public.deployments_liveperiod
     ADD CONSTRAINT deployments_liveperiod_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.deployments_monitoringheaders
+    ADD CONSTRAINT deployments_monitoringheaders_environment_id_key UNIQUE (environment_id);
+
+ALTER TABLE ONLY public.deployments_monitoringheaders
+    ADD CONSTRAINT deployments_monitoringheaders_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.deployments_monitoringheaders
+    ADD CONSTRAINT deployments_monitoringheaders_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.deployments_occupancy
     ADD CONSTRAINT deployments_occupancy_pkey PRIMARY KEY (id);
@@ -6960,6 +7008,12 @@ ALTER TABLE ONLY public.deployments_liveperiod
 ALTER TABLE ONLY public.deployments_liveperiod
     ADD CONSTRAINT deployments_liveperiod_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
 
+ALTER TABLE ONLY public.deployments_monitoringheaders
+    ADD CONSTRAINT deployments_monitori_organisation_id_3f5ab5c1_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.deployments_monitoringheaders
+    ADD CONSTRAINT deployments_monitoringheaders_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
 ALTER TABLE ONLY public.deployments_occupancy
     ADD CONSTRAINT deployments_occupanc_organisation_id_e4c89e41_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -7670,6 +7724,8 @@ ALTER TABLE public.deployments_freezeswitch ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.deployments_liveperiod ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.deployments_monitoringheaders ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.deployments_occupancy ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.deployments_part ENABLE ROW LEVEL SECURITY;
@@ -7867,6 +7923,8 @@ CREATE POLICY organisation_wall ON public.deployments_freeze USING ((NULLIF(COAL
 CREATE POLICY organisation_wall ON public.deployments_freezeswitch USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.deployments_liveperiod USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.deployments_monitoringheaders USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.deployments_occupancy USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8142,6 +8200,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('checks', '0001_initial', now()),
     ('checks', '0001_tables', now()),
     ('checks', '0002_probe', now()),
+    ('checks', '0002_probe_rescheduling', now()),
     ('checks', '0003_fewer_indexes', now()),
     ('communications', '0001_initial', now()),
     ('communications', '0001_tables', now()),
@@ -8169,6 +8228,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('communications', '0015_notified_recipients', now()),
     ('communications', '0016_notification_alert', now()),
     ('communications', '0017_update_subject', now()),
+    ('communications', '0018_check_summary_threshold', now()),
     ('contenttypes', '0001_initial', now()),
     ('contenttypes', '0002_remove_content_type_name', now()),
     ('databases', '0001_schema_snapshots', now()),
@@ -8209,6 +8269,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0026_organisation_environments', now()),
     ('deployments', '0027_freeze_schedules', now()),
     ('deployments', '0028_release_key_lock', now()),
+    ('deployments', '0029_verification_evidence', now()),
+    ('deployments', '0030_monitoring_settings', now()),
+    ('deployments', '0031_standing_evidence', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -8224,6 +8287,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0013_rename_constraints', now()),
     ('detection', '0014_last_triggered_at', now()),
     ('detection', '0015_alert_observed_at', now()),
+    ('detection', '0016_pre_approval_monitoring_revision', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -8235,6 +8299,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('guardian', '0002_generic_permissions_index', now()),
     ('guardian', '0003_remove_groupobjectpermission_guardian_gr_content_ae6aec_idx_and_more', now()),
     ('guardian', '0004_restore_content_type_object_pk_index', now()),
+    ('health', '0001_move_samples', now()),
+    ('health', '0002_paths_and_sources', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
@@ -8300,6 +8366,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('readiness', '0001_stored_readiness', now()),
     ('readiness', '0002_problems_and_overrides', now()),
     ('readiness', '0003_urgent_checks', now()),
+    ('readiness', '0004_check_records', now()),
     ('rollbacks', '0001_initial', now()),
     ('rollbacks', '0001_tables', now()),
     ('rollbacks', '0002_promises', now()),
