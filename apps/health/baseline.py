@@ -154,9 +154,12 @@ class _SampleLoader:
         return self._drop_outdated(_load_round_samples(period, until))
 
     def load_observed(self, period: LivePeriod) -> list[VerificationSample]:
-        """Return the healthy series of the period's last verified observation, or else of its last attempt."""
+        """Return the healthy series of the release's last verified observation, or else the period's last attempt."""
         attempts = self.observations.filter(live_period=period).exclude(finished_at=None, live_period__ended_at=None)
-        observation = attempts.filter(state=VerificationState.VERIFIED).first() or attempts.first()
+        passes = self.observations.filter(
+            live_period__deployment=period.deployment_id, state=VerificationState.VERIFIED
+        )
+        observation = passes.first() or attempts.first()
         if observation is None:
             return []
         samples = observation.samples.filter(is_baseline=False, problem="").exclude(source=HOST_SOURCE)

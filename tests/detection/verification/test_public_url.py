@@ -96,6 +96,21 @@ def test_start_up_of_the_previous_release_is_not_in_the_baseline(team):
     assert "0 of 358 with v1" in team.run(release, 150).reason
 
 
+def test_briefly_restored_release_is_represented_by_its_verified_observation(team):
+    restored = team.deploy("v1")
+    team.run(restored)
+    request_count = team.site.request_count
+    team.run(team.deploy("v2"), 15)
+    team.put_live_again(restored)
+    team.run(restored, 30)
+    team.site.latency_seconds = 0.1
+
+    verdict = team.run(team.deploy("v3"))
+
+    assert verdict.state == "failed"
+    assert f"0 of {request_count} with v1" in verdict.reason
+
+
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
     team.configure(probe={"times": 3})
     assert team.run(team.deploy("v1")).state == "verified"
