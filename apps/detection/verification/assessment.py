@@ -113,6 +113,8 @@ class Series:
         baseline = self.baseline
         if any(sample.was_redirected for sample in self.measurements):
             baseline = [sample for sample in baseline if sample.path]  # earlier versions did not time redirects
+        else:  # a former redirect timed another page, such as the sign-in page before a secret header was added
+            baseline = [sample for sample in baseline if not sample.was_redirected]
         is_recent = bool(baseline) and self.window.start - baseline[-1].measured_at <= MAX_RECENT_BASELINE_AGE
         return statistics.compare_series(
             _list_latencies(self.measurements),
@@ -233,7 +235,7 @@ class Series:
         """Return True if the measurements are spread across the window, and reach its end."""
         samples = self.measurements
         if any(sample.requests_per_minute for sample in (*self.prior, *samples)):  # error events are no substitute
-            samples = [sample for sample in samples if sample.requests_per_minute is not None]
+            samples = [sample for sample in samples if sample.requests or sample.requests_per_minute is not None]
         if not self.window.is_covered_by(Interval(sample.started_at, sample.measured_at) for sample in samples):
             return False
         tolerance = MAX_CLOCK_SKEW

@@ -161,6 +161,10 @@ def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
     baselines = group_by_series(sample for sample in evidence.samples if sample.is_baseline)
     interruptions = find_interruptions(observed, evidence.window)
     samples_by_key = group_by_series(observed)
+    # A window that was open during an upgrade begins with samples that have no path. The first path continues them.
+    if first_path := next((key for key in samples_by_key if key.path), None):
+        samples_by_key[first_path] += samples_by_key.pop(SeriesKey(PUBLIC_URL_SOURCE), [])
+        samples_by_key[first_path].sort(key=lambda sample: sample.measured_at)
     return [
         Series(
             key=key,

@@ -80,8 +80,10 @@ def assess_traffic(
     longest_prior = sorted(prior, key=lambda sample: sample.span_seconds)[-1:]
     if has_stopped and Traffic.of(longest_prior).visitors >= MIN_NOTABLE_VISITORS:
         return Finding(Status.IN_DOUBT, explanation, may_resolve=True)
-    if observed.rate == 0 and Traffic.of(baseline).visitors >= MIN_STEADY_VISITORS:
-        return Finding(Status.IN_DOUBT, "It counted no requests, although it normally does.")
+    # If the release is observed again, the time before the window is its own, so only the baseline shows the loss.
+    normal = Traffic.of(baseline)
+    if normal.visitors >= MIN_STEADY_VISITORS and not observed.has_visitors and observed.is_silent(normal):
+        return Finding(Status.IN_DOUBT, "It counted no requests from visitors, although it normally does.")
     return _assess_last_reading(readings, usual if is_steady else None)
 
 

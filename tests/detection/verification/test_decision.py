@@ -1,11 +1,12 @@
 """The decision rules, on prepared samples. Times are seconds into a ten-minute window."""
 
+import random
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from apps.detection.verification.decision import Evidence, decide, decide_after_replacement, is_awaiting_data
-from apps.health.models import VerificationSample
+from apps.health.models import SampleProblem, VerificationSample
 from apps.health.series import count_errors
 from apps.health.window import Window
 
@@ -214,3 +215,62 @@ def test_host_can_fail_a_release_but_not_pass_it(reports, state):
 def test_latency_from_before_redirects_were_timed_is_no_baseline_for_a_redirecting_path():
     assert judge(baseline(""), path(page="/login", latency_ms=200)).state == "verified"
     assert judge(baseline(""), path(latency_ms=200)).state == "failed"
+
+
+def test_latency_of_a_former_sign_in_redirect_is_no_baseline_for_the_page_itself():
+    sign_in_page = path("/orders", -400, -5, is_baseline=True, page="/login")
+    assert judge(sign_in_page, path("/orders", latency_ms=200)).state == "verified"
+
+
+@pytest.mark.parametrize(("rate", "state"), [(0, "inconclusive"), (42, "inconclusive"), (55, "verified")])
+def test_release_that_stopped_the_traffic_does_not_pass_when_observed_again(rate, state):
+    normal = readings(1200, -900, -600, is_baseline=True, probes_per_minute=42)
+    assert judge(path(), normal, prior(6, probes_per_minute=6), readings(rate, probes_per_minute=42)).state == state
+
+
+def test_window_that_was_open_during_an_upgrade_reaches_a_verdict():
+    before = path("", until=400) + readings(until=360, requests_per_minute=None)
+    verdict = judge(before, path(since=405), readings(since=420))
+    assert (verdict.state, verdict.coverage) == ("verified", "home page and live traffic")
+
+
+def build_random_sample(rng, window):
+    source = rng.choice(["url", "url", "metrics", "host"])
+    requests = rng.choice([0, 1, 3, 5000]) if source == "metrics" else rng.choice([1, 3, 12])
+    failures = rng.choice([0, 0, 0, 1, requests]) if requests else 0
+    is_baseline = source != "host" and rng.random() < 0.2
+    fields = {
+        "url": {"path": rng.choice(["", "/", "/a"]), "page": rng.choice(["", "/", "/login"])},
+        "metrics": {
+            "span_seconds": rng.choice([0, 60, 900]),
+            "requests_per_minute": rng.choice([None, 0, 5, 900]),
+            "probes_per_minute": rng.choice([0, 5, 900]),
+            "error_events_per_minute": rng.choice([None, 0, 80]),
+        },
+        "host": {"processes": rng.choice([{}, {"web": {"restarts": rng.randrange(3), "is_crashing": not failures}}])},
+    }
+    other_source_problems = {"cached", "other_version"} if source == "metrics" else {"incomplete", "too_early", "prior"}
+    problems = [problem for problem in SampleProblem.values if problem not in other_source_problems]
+    return VerificationSample(
+        source=source,
+        is_baseline=is_baseline,
+        measured_at=START + window.length * (rng.uniform(-0.1, 1.1) - 2 * is_baseline),
+        requests=requests,
+        failures=failures,
+        unavailable=rng.choice([0, failures]),
+        client_errors=rng.choice([0, 0, failures]),
+        latency_ms=rng.choice([None, 0, 30, 900]),
+        problem=rng.choice(problems) if rng.random() < 0.3 and not is_baseline else "",
+        **fields[source],
+    )
+
+
+def test_any_mix_of_samples_gets_a_verdict():
+    rng = random.Random(0)
+    for _ in range(100):
+        window = Window(START, at(rng.choice([60, END, 86_400])))
+        samples = [build_random_sample(rng, window) for _ in range(rng.choice([1, 3, 10, 40]))]
+        evidence = Evidence(window, sorted(samples, key=lambda sample: sample.measured_at), rng.choice([0, 1, 100]))
+        is_awaiting_data(evidence, window.end)
+        assert decide(evidence, window.end).state != "pending"
+        assert decide_after_replacement(evidence, START + window.length * rng.random()).state == "inconclusive"
