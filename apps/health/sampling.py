@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment, Environment
 from apps.health import rounds, served_version
-from apps.health.definition import get_version_path, list_paths, list_round_paths
+from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
 from apps.health.models import (
     HOST_SOURCE,
@@ -97,8 +97,10 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
         measured_at__gte=since,
     )
     probes = [*observed, *rounds.to_samples(rounds.filter_measured(since).filter(environment=environment))]
+    # Each round also requests the version endpoint, which has no samples unless it is a monitored path.
+    requests_per_probe = len(list_requested_paths(environment)) / len(list_round_paths(environment))
     for reading in readings:
-        sent_count = sum(
+        sent_count = requests_per_probe * sum(
             probe.requests * (2 if probe.was_redirected else 1)
             for probe in probes
             if reading.started_at <= probe.measured_at < reading.measured_at
