@@ -71,7 +71,7 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
         if candidate == usable_previous:  # the last rounds of any other release may show why it was replaced
             rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
             warm_up_end = candidate.started_at + timedelta(seconds=environment.monitoring.warm_up_seconds)
-            samples = _prefer_rounds(samples, _drop_start_up(loader.load_rounds(candidate, rollout_start), warm_up_end))
+            samples = _prefer_rounds(samples, _drop_restarts(loader.load_rounds(candidate, rollout_start), warm_up_end))
         if samples:
             name = "its earlier attempt" if candidate.deployment == period.deployment else candidate.deployment.version
             return Baseline(_copy_as_baseline(samples), name, was_failing)
@@ -207,9 +207,10 @@ def _find_last_verified(
     return None
 
 
-def _drop_start_up(samples: list[VerificationSample], warm_up_end: datetime) -> list[VerificationSample]:
-    """Return the samples from the first success after the warm-up."""
-    return list(dropwhile(lambda sample: sample.measured_at < warm_up_end or sample.failures, samples))
+def _drop_restarts(samples: list[VerificationSample], warm_up_end: datetime) -> list[VerificationSample]:
+    """Return the samples from the first success after the warm-up to the last one before the next release."""
+    started = list(dropwhile(lambda sample: sample.measured_at < warm_up_end or sample.failures, samples))
+    return list(dropwhile(lambda sample: sample.failures, reversed(started)))[::-1]
 
 
 def _prefer_rounds(

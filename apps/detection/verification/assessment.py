@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
+from itertools import dropwhile
 from statistics import median
 from urllib.parse import urlsplit
 
@@ -13,6 +14,7 @@ from apps.detection.verification.findings import LIVE_TRAFFIC, Assessment, Findi
 from apps.detection.verification.interruptions import Interruptions, is_affected
 from apps.detection.verification.traffic import Traffic, assess_traffic, estimate_visitor_share
 from apps.health import statistics
+from apps.health.baseline import MAX_DETECTION_DELAY
 from apps.health.metrics import MAX_CLOCK_SKEW
 from apps.health.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
 from apps.health.series import SeriesKey, count_errors
@@ -206,9 +208,17 @@ class Series:
 
     def _find_moved_page(self) -> Finding | None:
         """Return a finding if the path now ends at another page, such as one for maintenance or set-up."""
-        usual_pages = {sample.page for sample in self.baseline if sample.page}
         pages = [sample.page for sample in self.measurements if sample.page]
-        if len(usual_pages) != 1 or not pages or not self.measurements[-1].was_redirected:
+        if not self.baseline or not pages or not self.measurements[-1].was_redirected:
+            return None
+        # The release may have answered the baseline's last requests, before it was registered or seen live.
+        earliest_switch = self.baseline[-1].measured_at - MAX_DETECTION_DELAY
+        earlier_samples = dropwhile(
+            lambda sample: sample.page in (pages[-1], "") and sample.measured_at > earliest_switch,
+            reversed(self.baseline),
+        )
+        usual_pages = {sample.page for sample in earlier_samples if sample.page}
+        if len(usual_pages) != 1:
             return None
         (usual_page,) = usual_pages
         if _strip_origin(pages[-1]) == _strip_origin(usual_page):

@@ -85,15 +85,15 @@ def test_much_slower_release_fails_against_the_probe_history(team):
     assert get_observation(release).samples.filter(is_baseline=True).count() == MAX_SAMPLES_PER_SERIES
 
 
-def test_start_up_of_the_previous_release_is_not_in_the_baseline(team):
+def test_start_up_and_shutdown_of_the_previous_release_are_not_in_the_baseline(team):
     team.configure(probe={"warm_up_seconds": 15})
     team.deploy("v1")
     record_probe_hour(team)
     rounds = team.environment.probe_rounds
-    rounds.filter(pk=rounds.order_by("at")[1].pk).update(failures=1)
+    rounds.filter(pk__in=[rounds.order_by("at")[1].pk, rounds.latest("at").pk]).update(failures=1)
     release = team.deploy("v2")
 
-    assert "0 of 358 with v1" in team.run(release, 150).reason
+    assert "0 of 357 with v1" in team.run(release, 150).reason
 
 
 def test_briefly_restored_release_is_represented_by_its_verified_observation(team):
@@ -109,6 +109,18 @@ def test_briefly_restored_release_is_represented_by_its_verified_observation(tea
 
     assert verdict.state == "failed"
     assert f"0 of {request_count} with v1" in verdict.reason
+
+
+@pytest.mark.parametrize(("redirected_seconds", "state"), [(30, "inconclusive"), (600, "verified")])
+def test_redirect_that_began_just_before_the_registration_belongs_to_the_release(team, redirected_seconds, state):
+    team.deploy("v1")
+    record_probe_hour(team)
+    for page, age in (("/", 3600), ("/maintenance", redirected_seconds)):
+        rounds = team.environment.probe_rounds.filter(at__gt=team.now - timedelta(seconds=age))
+        rounds.update(paths={"/": {"requests": 1, "failures": 0, "latency_ms": 10, "page": page}})
+    team.site.redirects = {"/": "/maintenance"}
+
+    assert team.run(team.deploy("v2")).state == state
 
 
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
