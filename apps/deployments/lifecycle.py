@@ -273,15 +273,17 @@ def _change_kind(environment: Environment, kind: str, open_requests: list[Approv
 
 
 def _clear_hosting_state(environment: Environment) -> None:
-    """Discard what the previous hosting provider reported: which deployments it did not list, and any rollout."""
+    """Discard what the previous hosting provider reported: the deployments it did not list, faults and any rollout."""
     not_listed_by_old_provider = environment.deployments.filter(confirmed=False)
     not_listed_by_old_provider.update(confirmed=None)  # unknown until the new provider lists its deployments
+    environment.host_report.pop("live_problem", None)
+    environment.host_report.pop("processes", None)  # or every verification would wait for the next report
     has_unfinished_rollout = bool(environment.desired_id)
     if has_unfinished_rollout:
         environment.desired = None
         environment.stuck_reason = ""
         environment.host_report = {}
-        environment.save(update_fields=["desired", "stuck_reason", "host_report"])
+    environment.save(update_fields=["desired", "stuck_reason", "host_report"])
 
 
 def _set_readiness_requirement(environment: Environment, is_required: bool | None) -> list[str]:

@@ -7,6 +7,7 @@ import pytest
 from django.utils import timezone
 from django.utils.html import escape
 
+from apps.core.clock import frozen_at
 from apps.deployments import lifecycle
 from apps.health import metrics
 from apps.health.models import VerificationSample
@@ -190,3 +191,12 @@ def test_requests_for_the_version_endpoint_are_not_live_traffic(team, readings):
     readings["error_rate"] = CheckResult(True, "", value=0, samples=96)  # 12 rounds of 2 requests, every 15 seconds
 
     assert team.run(team.deploy("v1"), 150).coverage == "/orders only"
+
+
+def test_removed_hosting_connection_does_not_prevent_later_passes(team, provider_simulators):
+    with frozen_at(team.now):
+        connect(team, provider_simulators, "vercel")
+        team.configure(host_report={"at": team.now.isoformat(), "processes": {}, "live_problem": "It stopped."})
+        lifecycle.change_environment(team.environment, by=team.admin, connections={"hosting": None})
+
+    assert team.run(team.deploy("v1")).state == "verified"
