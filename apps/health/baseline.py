@@ -173,6 +173,9 @@ class _SampleLoader:
         ]
 
     def _drop_outdated(self, samples: list[VerificationSample]) -> list[VerificationSample]:
+        if self.environment.monitoring_revision and self.environment.monitoring.paths:
+            # Earlier versions stored no path, and requested other paths than those that were chosen since.
+            samples = [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE or sample.path]
         if (changed_at := self.url_changed_at) is None:
             return samples
         return [sample for sample in samples if sample.source != PUBLIC_URL_SOURCE or sample.measured_at > changed_at]

@@ -4,7 +4,9 @@ from datetime import timedelta
 
 import pytest
 
+from apps.core.clock import frozen_at
 from apps.deployments import lifecycle
+from apps.deployments.monitoring import MonitoringChange
 from apps.detection import failed_verifications
 from apps.health.baseline import MAX_SAMPLES_PER_SERIES
 from apps.health.models import VerificationSample
@@ -121,6 +123,16 @@ def test_redirect_that_began_just_before_the_registration_belongs_to_the_release
     team.site.redirects = {"/": "/maintenance"}
 
     assert team.run(team.deploy("v2")).state == state
+
+
+def test_probe_history_from_before_the_upgrade_is_no_baseline_for_paths_chosen_since(team):
+    team.deploy("v1")
+    record_probe_hour(team)
+    with frozen_at(team.now):
+        lifecycle.change_environment(team.environment, by=team.admin, monitoring=MonitoringChange(paths=["/report"]))
+    team.site.latency_seconds = 0.4
+
+    assert team.run(team.deploy("v2")).state == "verified"
 
 
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
