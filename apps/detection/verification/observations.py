@@ -19,6 +19,7 @@ from apps.deployments.verification import VerificationState
 from apps.detection import failed_verifications
 from apps.detection.verification import decision, interference, verdict_storage
 from apps.detection.verification.decision import Verdict
+from apps.detection.verification.interruptions import MAX_INTERRUPTION
 from apps.health import sampling
 from apps.health.baseline import collect_baseline, find_previous_period
 from apps.health.metrics import has_metric_source
@@ -234,7 +235,10 @@ def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -
     evidence = _load_evidence(observation, window)
     if replaced_at < window.end:
         return decision.decide_after_replacement(evidence, replaced_at)
-    return decision.decide(evidence, replaced_at)
+    # Sampling goes on while the verdict waits for metrics, so it may have seen the switch to the next release.
+    switch_start = max(window.end, replaced_at - MAX_INTERRUPTION)
+    samples = [sample for sample in evidence.samples if not sample.unavailable or sample.measured_at <= switch_start]
+    return decision.decide(replace(evidence, samples=samples), replaced_at)
 
 
 def _evaluate_complete(observation: ReleaseObservation, window: Window, now: datetime) -> Verdict:

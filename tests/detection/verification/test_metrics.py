@@ -16,6 +16,7 @@ from rollback_portal.sdk.contract import CheckResult
 from tests.accounts.conftest import sign_in
 from tests.deployments.conftest import make_api_client
 from tests.detection.support.failed_verification import add_scoped_person
+from tests.detection.support.public_url import get_observation
 from tests.providers.factories import ConnectionFactory
 
 NO_DATA = CheckResult(None, "No data.")
@@ -191,6 +192,22 @@ def test_requests_for_the_version_endpoint_are_not_live_traffic(team, readings):
     readings["error_rate"] = CheckResult(True, "", value=0, samples=96)  # 12 rounds of 2 requests, every 15 seconds
 
     assert team.run(team.deploy("v1"), 150).coverage == "/orders only"
+
+
+def test_switch_to_the_next_release_while_metrics_are_awaited_is_no_evidence(team, readings):
+    release = team.deploy("v1")
+    team.run(release, 120)
+    get_observation(release).samples.filter(source="errors").delete()
+    readings["error_rate"] = replace(HEALTHY["error_rate"], as_of=team.now - timedelta(seconds=30), delay_seconds=300)
+    team.run(release, 15)
+    team.site.status = 502
+    assert team.run(release, 15).state == "pending"
+    team.deploy("v2")
+
+    team.run(release, 1)
+
+    assert (release.verification_state, release.adverse_evidence_at) == ("inconclusive", None)
+    assert "Public URL: 0 of " in release.verification_reason
 
 
 def test_removed_hosting_connection_does_not_prevent_later_passes(team, provider_simulators):
