@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
-from itertools import dropwhile
+from itertools import dropwhile, takewhile
 from statistics import median
 from urllib.parse import urlsplit
 
@@ -27,6 +27,7 @@ MIN_FAILURE_DURATION = timedelta(seconds=20)  # shorter bursts of errors do not 
 # The number of error events follows the traffic, and their baseline can be from another time of day.
 MIN_ERROR_EVENT_RATIO = 10
 MIN_ERROR_EVENT_INCREASE = 5.0  # per minute
+MIN_OUTAGE_SAMPLES = 2
 MAX_FINAL_GAP = timedelta(seconds=30)  # between a path's last sample and the end of the window
 LATE_DATA_SLACK = timedelta(seconds=20)
 MAX_MISSED_REQUESTS = 5  # a connection's gap may be idle time if no more requests were to be expected in it
@@ -192,7 +193,15 @@ class Series:
                 return Finding(
                     Status.IN_DOUBT, f"{subject} is higher, but {cause} to be sure.", looks_faulty, is_untested
                 )
-        return self._find_moved_page() if self.is_url else self._find_diluted_errors()
+        return (self._find_ongoing_outage() or self._find_moved_page()) if self.is_url else self._find_diluted_errors()
+
+    def _find_ongoing_outage(self) -> Finding | None:
+        """Return a finding if the window ends with failures only, which the error rate of a long one can hide."""
+        failed = list(takewhile(lambda sample: 0 < sample.failures == sample.requests, reversed(self.samples)))
+        if len(failed) < MIN_OUTAGE_SAMPLES or not self.is_final:
+            return None
+        explanation = f"It was failing when the window ended. {self._describe_last_failure()}".strip()
+        return Finding(Status.IN_DOUBT, explanation, len(failed) >= statistics.MIN_FAILURES, may_resolve=True)
 
     def _find_diluted_errors(self) -> Finding | None:
         """Return a finding if the error rate is within the threshold only because of the portal's own requests."""

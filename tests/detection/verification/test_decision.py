@@ -222,6 +222,12 @@ def test_latency_of_a_former_sign_in_redirect_is_no_baseline_for_the_page_itself
     assert judge(sign_in_page, path("/orders", latency_ms=200)).state == "verified"
 
 
+@pytest.mark.parametrize(("since", "looks_faulty"), [(END - 5, False), (END - 10, True)])
+def test_release_that_is_down_when_the_window_ends_is_not_verified(since, looks_faulty):
+    verdict = judge(path(until=since - 5, requests=12), path(since=since, **DOWN))
+    assert (verdict.state, verdict.may_resolve, verdict.looks_faulty) == ("inconclusive", True, looks_faulty)
+
+
 @pytest.mark.parametrize(("rate", "state"), [(0, "inconclusive"), (42, "inconclusive"), (55, "verified")])
 def test_release_that_stopped_the_traffic_does_not_pass_when_observed_again(rate, state):
     normal = readings(1200, -900, -600, is_baseline=True, probes_per_minute=42)
