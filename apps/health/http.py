@@ -27,6 +27,8 @@ from rollback_portal.sdk.redaction import redact
 TIMEOUT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 64 * 1024
 MAX_CONCURRENT_REQUESTS = 64  # across all environments
+# Only the callers' threads limit concurrency: waiting for a hanging site's connections would look like an outage.
+ROUTE = http_client.Route(pool=http_client.Pool("probes", max_connections=2000))
 REQUEST_LIMITS = http_client.Limits(
     TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncate=True, public_ports=PUBLIC_PORTS, times_server=True
 )
@@ -134,7 +136,7 @@ def _build_request(
         secrets = secret_headers.secrets
     if cookie:
         headers["Cookie"] = f"{headers['Cookie']}; {cookie}" if "Cookie" in headers else cookie
-    return http_client.Request(display_name, method, url, headers, secrets=secrets)
+    return http_client.Request(display_name, method, url, headers, secrets=secrets, route=ROUTE)
 
 
 def _redact_response(response: http_client.Response, secrets: Sequence[str]) -> http_client.Response:

@@ -27,6 +27,7 @@ class MetricSource:
     role: str
     provider: Provider
     config: ConnectionConfig | None
+    threshold_percent: float
     error: str = ""
 
 
@@ -37,13 +38,14 @@ def has_metric_source(environment: Environment) -> bool:
 
 def load_metric_sources(environment: Environment) -> list[MetricSource]:
     """Return the environment's metric sources with their credentials."""
+    threshold = environment.error_limit_percent
     sources = []
     for binding in _list_metric_bindings(environment):
         provider = registry.get_provider(binding.connection.provider)
         try:
-            sources.append(MetricSource(binding.role, provider, credentials.load_config(binding.connection)))
+            sources.append(MetricSource(binding.role, provider, credentials.load_config(binding.connection), threshold))
         except (DecryptionError, EncryptionKeysError) as error:
-            sources.append(MetricSource(binding.role, provider, None, str(error)))
+            sources.append(MetricSource(binding.role, provider, None, threshold, str(error)))
     return sources
 
 
@@ -91,6 +93,8 @@ def sample_metrics(
     if main_name not in usable:
         return _mark(sample, SampleProblem.TOO_EARLY)
     _add_values(sample, usable, minutes)
+    if main_name == ERROR_RATE_CHECK and not sample.requests and (main_result.value or 0) > source.threshold_percent:
+        return _mark(sample, SampleProblem.UNCOUNTED_ERRORS, main_result.message)
     reason = next((result.incomplete_reason for result in results.values() if result.incomplete_reason), "")
     return _mark(sample, SampleProblem.INCOMPLETE, reason) if reason else sample
 

@@ -124,8 +124,8 @@ class Request:
 class Limits:
     """Time, size and egress limits. `truncate` returns the start of an oversized body instead of raising.
 
-    With `times_server`, a response's `seconds` is only the wait for the server, if that is known, so that the load on
-    this machine does not distort it.
+    With `times_server`, `total_seconds` and the response's `seconds` cover only the wait for the server's response,
+    so that the load on this machine does not distort them.
     """
 
     total_seconds: float = TOTAL_TIMEOUT_SECONDS
@@ -268,7 +268,7 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
         permit,
         policy=limits.policy or request.route.policy,
         public_ports=limits.public_ports,
-        times_server=limits.times_server,
+        server_timeout=limits.total_seconds if limits.times_server else None,
     )
     token = transport.current_exchange.set(exchange)
     failure: ProviderError

@@ -1,5 +1,6 @@
 """URL checks of a site that redirects."""
 
+import select
 import sys
 import time
 from types import SimpleNamespace
@@ -10,6 +11,7 @@ from apps.checks.url_checks import run_check
 from apps.deployments.models import Environment
 from apps.health import redirects, served_version
 from rollback_portal.sdk import http_client
+from rollback_portal.sdk.network import egress_policy, transport
 from tests.providers.relay import write_certificate
 from tests.runners.support.private_site import serve_site
 
@@ -178,15 +180,27 @@ def test_version_is_read_behind_a_redirect(environment, site):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs the kernel's TCP_INFO")
-def test_time_that_the_portal_waits_for_its_cpu_is_not_latency(environment, site, monkeypatch):
-    """The process's clock jumps by an hour while it reads the response, as if it had not been scheduled."""
-    read_body = http_client._read_body
+def test_time_that_the_portal_waits_for_its_cpu_is_neither_latency_nor_a_timeout(environment, site, monkeypatch):
+    """An hour passes on the process's clock before it connects, and again before it reads the waiting response."""
+    stalls = []
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + 3600 * len(stalls))
+    resolve, read = egress_policy.resolve, transport.GuardedStream.read
 
-    def read_body_and_stall(*args):
-        body = read_body(*args)
-        monkeypatch.setattr(http_client, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 3600))
-        return body
+    def stall_and_resolve(*args, **kwargs):
+        stalls.append("connect")
+        return resolve(*args, **kwargs)
 
-    monkeypatch.setattr(http_client, "_read_body", read_body_and_stall)
+    def stall_and_read(stream, *args, **kwargs):
+        select.select([stream.get_extra_info("socket")], [], [])
+        stalls.append("read")
+        return read(stream, *args, **kwargs)
 
-    assert run_check(environment, HOME).milliseconds < 3_600_000
+    monkeypatch.setattr(http_client, "time", clock)
+    monkeypatch.setattr(transport, "time", clock)
+    monkeypatch.setattr(egress_policy, "resolve", stall_and_resolve)
+    monkeypatch.setattr(transport.GuardedStream, "read", stall_and_read)
+
+    result = run_check(environment, HOME)
+
+    assert (result.passed, set(stalls)) == (True, {"connect", "read"})
+    assert result.milliseconds < 3_600_000

@@ -36,6 +36,7 @@ SEE_SERVICE_PAGE = "Users with internal access see the details on the service pa
 CONNECTION_PROBLEMS = {
     SampleProblem.SOURCE_ERROR: f"Reading it failed. {SEE_SERVICE_PAGE}",
     SampleProblem.INCOMPLETE: f"It lost data, for example because of a quota. {SEE_SERVICE_PAGE}",
+    SampleProblem.UNCOUNTED_ERRORS: "Its error rate is above the threshold, but it states no request count.",
     SampleProblem.NO_DATA: "It had no data.",
     SampleProblem.TOO_EARLY: "Its data includes the time before the window.",
 }
@@ -238,6 +239,9 @@ class Series:
         return Finding(Status.IN_DOUBT, explanation, looks_faulty=True)
 
     def _find_missing_evidence(self) -> Finding | None:
+        if uncounted := self._filter(SampleProblem.UNCOUNTED_ERRORS):
+            looks_faulty = len(uncounted) > len(self.samples) / 2
+            return Finding(Status.IN_DOUBT, self._describe_problem(SampleProblem.UNCOUNTED_ERRORS), looks_faulty)
         if self._filter(SampleProblem.INCOMPLETE):
             return Finding(Status.IN_DOUBT, self._describe_problem(SampleProblem.INCOMPLETE))
         if not self._covers_window():

@@ -26,6 +26,7 @@ logger = logging.getLogger(__name__)
 
 # `tcpi_snd_mss`, `tcpi_last_data_sent` and `tcpi_last_data_recv` of Linux's `struct tcp_info`.
 TCP_INFO_FIELDS = struct.Struct("=16xI24xI4xI")
+LATE_READ_SECONDS = 0.01
 
 
 class PermitWithdrawnError(Exception):
@@ -36,7 +37,8 @@ class PermitWithdrawnError(Exception):
 class Exchange:
     """The state of one request and response: its monotonic deadline, its guards, and whether sending has begun.
 
-    With `times_server`, reading sets `server_seconds` where the operating system can tell.
+    With `server_timeout`, this process's own delays do not count against the server. Connecting then has only its own
+    timeouts, the deadline starts with the first byte sent, and reading sets `server_seconds` where the kernel can tell.
     """
 
     deadline: float
@@ -44,12 +46,17 @@ class Exchange:
     policy: egress_policy.EgressPolicy | None = None
     public_ports: frozenset[int] | None = None
     sent: bool = False
-    times_server: bool = False
+    server_timeout: float | None = None
     server_seconds: float | None = None
 
     def get_timeout(self, max_seconds: float | None, timeout_error: type[httpcore.TimeoutException]) -> float:
         """Return the timeout for one operation. Raises `timeout_error` if the deadline has passed."""
         seconds_left = self.deadline - time.monotonic()
+        if self.server_timeout is not None:
+            if not self.sent:
+                seconds_left = self.server_timeout
+            elif self.server_seconds is not None and self.server_seconds < self.server_timeout:
+                seconds_left = max(seconds_left, LATE_READ_SECONDS)  # the rest may have arrived in time
         if seconds_left <= 0:
             raise timeout_error("request deadline exceeded")
         return seconds_left if max_seconds is None else min(max_seconds, seconds_left)
@@ -60,6 +67,8 @@ class Exchange:
             if not self._is_permitted():
                 raise PermitWithdrawnError
             self.sent = True
+            if self.server_timeout is not None:
+                self.deadline = time.monotonic() + self.server_timeout
 
     def _is_permitted(self) -> bool:
         try:
@@ -82,8 +91,8 @@ class GuardedStream(httpcore.NetworkStream):
         """Read available bytes within the exchange's deadline."""
         exchange = current_exchange.get()
         data = self.stream.read(max_bytes, exchange.get_timeout(timeout, httpcore.ReadTimeout))
-        if data and exchange.times_server:
-            exchange.server_seconds = _get_server_seconds(self.stream.get_extra_info("socket"))
+        if data:
+            self._time_server(exchange)
         return data
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
@@ -92,6 +101,11 @@ class GuardedStream(httpcore.NetworkStream):
         seconds = exchange.get_timeout(timeout, httpcore.WriteTimeout)
         exchange.begin_sending()
         self.stream.write(buffer, seconds)
+        self._time_server(exchange)
+
+    def _time_server(self, exchange: Exchange) -> None:
+        if exchange.server_timeout is not None:
+            exchange.server_seconds = _get_server_seconds(self.stream.get_extra_info("socket"))
 
     def close(self) -> None:
         """Close the connection."""

@@ -178,6 +178,13 @@ def test_sampled_source_is_judged_by_the_requests_that_it_observed(team, reading
     assert (sample.requests, sample.failures, sample.requests_per_minute) == (52, 1, 520)
 
 
+@pytest.mark.parametrize(("percent", "state"), [(0.1, "verified"), (30, "inconclusive")])
+def test_plugin_that_states_no_number_of_requests_can_prevent_a_pass(team, readings, percent, state):
+    readings["error_rate"] = CheckResult(True, "", value=percent)
+
+    assert team.run(team.deploy("v1"), 170).state == state
+
+
 def test_source_that_lost_data_prevents_a_pass(team, readings):
     readings["error_events"] = CheckResult(None, "", value=0, incomplete_reason="50,000 events were dropped.")
 
