@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from uuid import UUID
 
 from django.db.models import DateTimeField, OuterRef, Subquery
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility, filter_by_visibility
@@ -34,6 +36,12 @@ class EnvironmentRow:
     health: Health | None
     readiness: Readiness
     rollback: Rollback | None  # proposed or in progress
+
+    @property
+    def verification_ends_at(self) -> datetime | None:
+        """When the live release's window ends, or None once the verdict is only waiting for late metrics."""
+        ends_at: datetime | None = getattr(self.environment, "verification_ends_at", None)
+        return ends_at if ends_at and ends_at > timezone.now() else None
 
     @property
     def proposal_url(self) -> str:

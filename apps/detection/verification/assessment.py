@@ -69,6 +69,9 @@ class Series:
             self._describe_series(latency_title, self.latency, "ms"),
             self._describe_series("Median error count", self.error_events, "a minute"),
         ]
+        # Without a failure, the first figures do not show what is wrong.
+        if finding.status in (Status.FAILED, Status.IN_DOUBT) and not self.errors.failures:
+            finding = replace(finding, leads=True)
         return Assessment(self.key, finding, " ".join(filter(None, figures)), self._describe_briefly(), self._coverage)
 
     def is_awaiting_data(self, now: datetime) -> bool:

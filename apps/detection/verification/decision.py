@@ -219,7 +219,8 @@ def _describe(assessments: Sequence[Assessment], explained: Collection[Status]) 
         is_minor = (
             is_one_of_several and assessment.figures and not explanation and assessment.status is not Status.FAILED
         )
-        text = assessment.brief if is_minor else f"{assessment.figures} {explanation}".strip()
+        parts = (explanation, assessment.figures) if assessment.finding.leads else (assessment.figures, explanation)
+        text = assessment.brief if is_minor else " ".join(parts).strip()
         label = f"Path {path}" if is_one_of_several else SOURCE_LABELS.get(source, f"{source.capitalize()} connection")
         if text:
             texts.append(f"{label}: {text}")

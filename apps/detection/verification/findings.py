@@ -22,12 +22,14 @@ class Finding:
 
     - `looks_faulty`: the doubt is evidence against the release, and not only a lack of evidence for it.
     - `may_resolve`: a longer window may settle it.
+    - `leads`: the explanation goes before the figures.
     """
 
     status: Status
     explanation: str = ""
     looks_faulty: bool = False
     may_resolve: bool = False
+    leads: bool = False
 
 
 @dataclass(frozen=True)
