@@ -115,9 +115,10 @@ def record_event(
 def get_subject_kind(subject: models.Model | type[models.Model]) -> str:
     """Return the name under which events and approval requests refer to this model.
 
-    It is the table name without the app label, which stays the same when the model class is renamed.
+    It is the table name without the app label, which stays the same when the model is renamed or moved to another app.
     """
-    return subject._meta.db_table.removeprefix(f"{subject._meta.app_label}_")
+    table, prefix = subject._meta.db_table, f"{subject._meta.app_label}_"
+    return table.removeprefix(prefix) if table.startswith(prefix) else table.partition("_")[2]
 
 
 def get_events_about(subject: OrganisationRow) -> EventQuerySet:
