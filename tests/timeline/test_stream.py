@@ -101,8 +101,10 @@ def test_change_is_rendered_once_and_sent_to_all_viewers(topic: stream.Topic) ->
 def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monkeypatch: pytest.MonkeyPatch) -> None:
     """An unread connection accumulates notifications, which blocks its backend and then DROP DATABASE."""
     execute = psycopg.AsyncConnection.execute
+    listeners: dict[int, Any] = {}  # by backend PID; a reference keeps garbage collection from closing them
 
     async def execute_then_cancel(pg_connection: Any, statement: str) -> None:
+        listeners[pg_connection.info.backend_pid] = pg_connection
         await execute(pg_connection, statement)
         raise asyncio.CancelledError
 
@@ -113,15 +115,14 @@ def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monke
         assert (await asyncio.wait(hub.get_hub().tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED))[0]
 
     run_async(story)
-    eventually(lambda: count_listeners() == 0, within=10, description="the listener to disconnect")
+    assert listeners
+    eventually(lambda: count_backends(list(listeners)) == 0, within=10, description="the listener to disconnect")
 
 
-def count_listeners() -> int:
-    """Return how many connections listen in this database."""
+def count_backends(pids: list[int]) -> int:
+    """Return how many of these backends exist. An earlier test's hub may still be listening in the same database."""
     with connection.cursor() as cursor:
-        cursor.execute(
-            "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN timeline'"
-        )
+        cursor.execute("SELECT count(*) FROM pg_stat_activity WHERE pid = ANY(%s)", [pids])
         return int(cursor.fetchone()[0])
 
 
