@@ -49,7 +49,12 @@ from rollback_portal.sdk.capabilities.inbound_events import (
     SupportsMessageReceipts,
     SupportsSocketEvents,
 )
-from rollback_portal.sdk.capabilities.variables import SupportsVariables, Variable, VariableChange
+from rollback_portal.sdk.capabilities.variables import (
+    SupportsVariables,
+    Variable,
+    VariableChange,
+    fingerprint_variables,
+)
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -159,5 +164,6 @@ __all__ = [
     "VerificationStatus",
     "WebhookScheme",
     "always_permitted",
+    "fingerprint_variables",
     "parse_timestamp",
 ]

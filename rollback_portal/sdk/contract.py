@@ -113,6 +113,7 @@ class ConnectionConfig:
     runner: RunnerChannel | None = field(default=None, compare=False)
     external_id: str = ""  # identifies the organisation when it assumes a cloud role; users cannot choose it
     may_use_portal_identity: bool = False  # the operator lets this organisation use the portal's cloud identity
+    fingerprint_key: bytes = field(default=b"", compare=False, repr=False)  # for `HostedDeployment.variables`
 
 
 @dataclass(frozen=True)

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
+from uuid import UUID
+
+from django.conf import settings
 
 from apps.providers.connections import destinations
 from apps.providers.connections.cloud_identity import add_identity
@@ -35,6 +39,7 @@ __all__ = [
     "EncryptionKeysError",
     "build_config",
     "decrypt",
+    "derive_fingerprint_key",
     "encrypt",
     "get_encryption_context",
     "get_key_status",
@@ -115,7 +120,13 @@ def build_config(connection: Connection, credentials: Mapping[str, object]) -> C
     """Return the connection's configuration with the given credentials."""
     runner_channel = DatabaseChannel(connection) if connection.runner_id else None
     config = ConnectionConfig(connection.base_url, connection.settings, credentials, connection.name, runner_channel)
+    config = replace(config, fingerprint_key=derive_fingerprint_key(connection.organisation_id))
     return add_identity(config, connection.organisation_id)  # what the organisation needs to assume a cloud role
+
+
+def derive_fingerprint_key(organisation_id: UUID) -> bytes:
+    """Return the organisation's HMAC key for fingerprints of environment variables."""
+    return hmac.new(settings.SECRET_KEY.encode(), f"variables:{organisation_id}".encode(), "sha256").digest()
 
 
 def _require_bound_destination(connection: Connection, credentials: Mapping[str, object]) -> None:

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Protocol, runtime_checkable
 
 from rollback_portal.sdk.capabilities.images import ContainerImage
+from rollback_portal.sdk.capabilities.variables import Variable
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.timestamps import parse_timestamp
 
@@ -31,6 +32,10 @@ class HostedDeployment:
     - `needs_download`: planning a rollback to it downloads it to the server, so scheduled checks do not plan one.
     - `images`: every image that a rollback to it pulls, including sidecars, with the main one first. The portal checks
       them in their registries. Leave it empty if the provider keeps the images itself.
+    - `configuration`: an opaque ID of its configuration, at most 200 characters; empty if unknown. Deployments with the
+      same configuration have the same ID. It must not be an unkeyed hash of values.
+    - `variables`: its environment variables with keyed fingerprints, or None if unknown. Without `configuration`, they
+      decide whether the configuration has changed.
     """
 
     reference: str
@@ -53,6 +58,8 @@ class HostedDeployment:
     never_healthy: bool = False
     needs_download: bool = False
     images: tuple[ContainerImage, ...] = ()
+    configuration: str = ""
+    variables: tuple[Variable, ...] | None = None
 
     def __post_init__(self) -> None:
         """Drop implausible times, which a plugin may not have checked."""

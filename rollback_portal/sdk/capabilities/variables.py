@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-from collections.abc import Sequence
+import json
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol, runtime_checkable
@@ -63,6 +64,19 @@ def compute_fingerprint(key: bytes, name: str, value: str) -> str:
     """Return an HMAC of the name and value as 16 lowercase hex digits."""
     message = f"{len(name)}:{name}:{value}".encode("utf-8", "surrogatepass")
     return hmac.new(key, message, hashlib.sha256).hexdigest()[:FINGERPRINT_DIGITS]
+
+
+def fingerprint_variables(access: ConnectionConfig, values: Mapping[str, object]) -> tuple[Variable, ...] | None:
+    """Return `HostedDeployment.variables` for these values by name, or None if the connection has no key.
+
+    A value can be any JSON data, such as a reference to a secret.
+    """
+    if not access.fingerprint_key:
+        return None
+    return tuple(
+        Variable(name, compute_fingerprint(access.fingerprint_key, name, json.dumps(values[name], sort_keys=True)))
+        for name in sorted(values)
+    )
 
 
 def diff_variables(before: Sequence[Variable], after: Sequence[Variable]) -> list[VariableChange]:
