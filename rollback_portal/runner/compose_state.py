@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from rollback_portal.runner.compose_images import ImageName, shorten_id
+from rollback_portal.runner.compose_images import ImageName, is_data_store, shorten_id
 from rollback_portal.runner.compose_project import Container, Project, ProjectConfig
 
 
@@ -18,6 +18,7 @@ class ProjectState:
 
     config: ProjectConfig
     containers: Mapping[str, list[Container]]
+    data_stores: Mapping[str, list[Container]]
     config_without_hold: ProjectConfig | None = None
 
     @classmethod
@@ -25,7 +26,10 @@ class ProjectState:
         """Read the state. Raises JobRejectedError."""
         config = project.read_config()
         containers = project.list_containers(config)
-        return cls(config, {service: containers[service] for service in project.select_services(config)})
+        data_stores = {n: containers[n] for n in config.services if is_data_store(n, config.get_image(n))}
+            name: containers[name] for name in config.services if is_data_store(name, config.get_image(name))
+        }
+        return cls(config, {service: containers[service] for service in project.select_services(config)}, data_stores)
 
     @property
     def image_ids(self) -> dict[str, str]:
@@ -62,6 +66,14 @@ class ProjectState:
             for container in containers
             if container.restarts or container.is_crashing
         ]
+
+    def serialise_dependencies(self) -> list[dict[str, str]]:
+        """Describe the data stores for the portal. `problem` is empty for one that is running and not unhealthy."""
+        dependencies = []
+        for service, containers in self.data_stores.items():
+            problems = [container.problem for container in containers] or ["has no container"]
+            dependencies.append({"name": service, "problem": next(filter(None, problems), "")})
+        return dependencies
 
     def get_image_ids(self, service: str) -> set[str]:
         """Return the images of a service's containers."""

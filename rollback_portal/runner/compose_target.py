@@ -17,7 +17,7 @@ from rollback_portal.runner.compose_project import Project, ProjectConfig, Proje
 from rollback_portal.runner.compose_rollback import Rollback
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.locks import hold_lock, is_locked
-from rollback_portal.runner.protocol import ComposeDeployMode, Job, JobResult, JobStatus
+from rollback_portal.runner.protocol import ComposeDeployMode, ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.targets import JobContext, JobRejectedError, PreparedJob
 
@@ -43,12 +43,13 @@ class ComposeTarget:
     secrets: tuple[str, ...]
 
     def describe(self) -> dict[str, object]:
-        """Return the title, the public URL, the directory and the time limit of a rollback."""
+        """Return the title, the public URL, the directory, the time limit of a rollback and the features."""
         return {
             "title": self.title,
             "url": self.url,
             "timeout_seconds": self.timeout_seconds,
             "directory": str(self.settings.directory),
+            "features": [feature.value for feature in ComposeFeature],
         }
 
     def prepare(self, job: Job) -> PreparedJob:
@@ -112,6 +113,7 @@ class ComposeTarget:
             "releases": [_serialise_release(release, local_images) for release in releases],
             "hold": hold_report,
             "processes": state.serialise_processes() if current else None,
+            "dependencies": state.serialise_dependencies(),
         }
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 

@@ -43,6 +43,12 @@ class ComposeDeployMode(StrEnum):
     HELD = "held"  # nothing, until the hold is lifted
 
 
+class ComposeFeature(StrEnum):
+    """What not every runner can do. A Compose target's description lists these as `features`."""
+
+    SERVICE_ROLES = "service_roles"
+
+
 class JobStatus(StrEnum):
     """How a job ended."""
 

@@ -34,6 +34,7 @@ from rollback_portal.sdk.capabilities.commits import (
 from rollback_portal.sdk.capabilities.config_files import ConfigFileError, SetupGuide, SupportsConfigFile
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource, SupportsDiscovery
 from rollback_portal.sdk.capabilities.hosting import (
+    DependencyStatus,
     HostedDeployment,
     HostedDeployments,
     LiveRelease,
@@ -110,6 +111,7 @@ __all__ = [
     "ConfigFileError",
     "ConnectionConfig",
     "ContainerImage",
+    "DependencyStatus",
     "DestructivePreview",
     "DiscoveredResource",
     "ErrorCategory",

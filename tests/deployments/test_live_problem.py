@@ -21,6 +21,7 @@ from apps.incidents.environment_status import get_overall_health
 from apps.incidents.models import Incident
 from apps.providers.registry import get_provider
 from apps.timeline.models import Event
+from rollback_portal.sdk.runners import ComposeFeature
 from rollback_portal.sdk.shared import runner_jobs
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario, scenario
@@ -80,6 +81,29 @@ def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatc
         assert environment.host_report["processes"] == ({"worker-1": worker} if restarts else {})
         assert is_report_unchanged(environment, report)
     assert Event.objects.count() == event_count
+
+
+def test_dependencies_are_stored_while_the_runner_reports_them(
+    scenario: Scenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    dependencies = [{"name": "db", "problem": "is unhealthy"}, {"name": "cache", "problem": ""}]
+    report = build_report(monkeypatch, scenario.bad.reference, "", dependencies=dependencies)
+    environment = apply_host_report(scenario.environment, report)
+    assert (environment.host_report["dependencies"], environment.live_problem) == (dependencies, "")
+    environment = apply_host_report(environment, build_report(monkeypatch, scenario.bad.reference, ""))
+    assert "dependencies" not in environment.host_report
+
+
+@pytest.mark.parametrize(
+    ("description", "is_outdated"), [({}, True), ({"features": 1}, True), ({"features": list(ComposeFeature)}, False)]
+)
+def test_connection_check_reports_a_runner_that_lacks_features(
+    monkeypatch: pytest.MonkeyPatch, description: dict[str, object], is_outdated: bool
+) -> None:
+    build_report(monkeypatch, "new", "")
+    monkeypatch.setattr(runner_jobs, "describe_target", lambda *_: description)
+    findings = get_provider("compose").check_connection(Mock(settings={"target": "shop"}))
+    assert any(finding.code == "runner-features" for finding in findings) is is_outdated
 
 
 def test_crashing_process_is_unhealthy_while_the_report_is_current(

@@ -461,6 +461,12 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
     set_fields = {key: value for key, value in stored_if_set.items() if value}
     if live.processes is not None:  # even if empty, which means that all are stable
         set_fields["processes"] = _serialize_processes(live.processes)
+    if live.dependencies is not None:
+        failing_first = sorted(live.dependencies, key=lambda dependency: (not dependency.problem, dependency.name))
+        set_fields["dependencies"] = [
+            {"name": sanitise_text(dependency.name), "problem": sanitise_text(dependency.problem)}
+            for dependency in failing_first[:MAX_STORED_PROCESSES]
+        ]
     return {**always_stored, **set_fields}
 
 

@@ -9,14 +9,13 @@ from rollback_portal.runner.access import CHECK_OPERATION, CHECK_TIMEOUT_SECONDS
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding, Provider, ProviderError
 from rollback_portal.sdk.runners import Job, RunnerStatus
 from rollback_portal.sdk.shared import runner_jobs
-from rollback_portal.sdk.shared.runner_hosting import RunnerHostingProvider
+from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION, RunnerHostingProvider
 
 ACCESS_CODE, OUTDATED_CODE = "runner-access", "runner-outdated"
 CODE_BY_KIND = {kind: f"{ACCESS_CODE}-{kind.replace('_', '-')}" for kind in AccessKind}
 ACCESS_CODES = frozenset({ACCESS_CODE, *CODE_BY_KIND.values()})
 # These stop every connection of the runner, so they are one problem.
 RUNNER_WIDE_CODES = frozenset({CODE_BY_KIND[AccessKind.STATE_DIRECTORY], CODE_BY_KIND[AccessKind.DOCKER]})
-UPGRADE_INSTRUCTION = "Upgrade the runner: download runner.pyz again and restart it."
 MAX_PROBLEMS, MAX_MESSAGE_LENGTH = 10, 1000
 
 

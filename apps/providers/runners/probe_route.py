@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.runners.access_check import UPGRADE_INSTRUCTION
 from apps.providers.runners.channel import DatabaseChannel
 from apps.providers.runners.environments import EnvironmentRef, get_denial
 from rollback_portal.runner import probes
@@ -15,6 +14,7 @@ from rollback_portal.runner.http_messages import Endpoint, InvalidMessageError
 from rollback_portal.runner.probes import ProbeOutcome
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
+from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 PUBLIC_PORTS = frozenset({443})  # the portal checks any other port only if it is in OUTBOUND_ALLOW
 JOB_SECONDS = probes.TIMEOUT_SECONDS + 2.0  # includes the job's delivery

@@ -23,6 +23,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, 
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
+from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 INSTRUCTION_BY_STATE = {
     RunnerState.OFFLINE: "Start the runner on its server, and check that it can reach the portal.",
@@ -64,7 +65,7 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         return result
     if access_check.is_outdated(runner.inventory):
         message = f"The runner “{runner}” is online, but its version cannot test its access."
-        fix = Fix(access_check.UPGRADE_INSTRUCTION, runner_url)
+        fix = Fix(UPGRADE_INSTRUCTION, runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, f"runner_outdated:{runner.pk}", fix)
     return _find_url_problem(context, state, runner_url)
 

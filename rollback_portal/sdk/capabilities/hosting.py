@@ -101,6 +101,17 @@ class ProcessStatus:
 
 
 @dataclass(frozen=True)
+class DependencyStatus:
+    """A data store that the host runs beside the release.
+
+    `problem` completes "<name> …", as in "is unhealthy". It is empty if the host sees nothing wrong.
+    """
+
+    name: str
+    problem: str = ""
+
+
+@dataclass(frozen=True)
 class LiveRelease:
     """The deployment that production serves. `reference` is empty if it is unknown or the domains differ.
 
@@ -117,6 +128,7 @@ class LiveRelease:
 
     `processes` are those of `served_reference`, including workers, or None if the host does not report them.
     Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
+    `dependencies` includes those without a problem, and is None if the host does not report them.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -133,6 +145,7 @@ class LiveRelease:
     problem: str = ""
     is_unconfirmed: bool = False
     processes: tuple[ProcessStatus, ...] | None = None
+    dependencies: tuple[DependencyStatus, ...] | None = None
 
     @property
     def served_reference(self) -> str:

@@ -11,6 +11,7 @@ from typing import Any
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import (
+    DependencyStatus,
     HostedDeployment,
     HostedDeployments,
     LiveRelease,
@@ -56,6 +57,7 @@ READ_TIMEOUT_SECONDS = 20.0
 DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its own time limit
 MAX_RELEASES, MAX_ALIASES = 100, 5
 MAX_IMAGES = 50
+UPGRADE_INSTRUCTION = "Upgrade the runner: download runner.pyz again and restart it."
 ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
@@ -80,6 +82,7 @@ class TargetStatus:
     blocked_release: str = ""
     pending_release: str = ""
     processes: tuple[ProcessStatus, ...] | None = None
+    dependencies: tuple[DependencyStatus, ...] | None = None
 
     @property
     def summary(self) -> str:
@@ -99,6 +102,8 @@ class RunnerHostingProvider(BaseHostingProvider):
     address_schemes = ()
     actions = ACTIONS
     lasting_effects: tuple[str, ...] = ()
+    # What older runners cannot do, by feature. Each text completes "The runner is too old to …".
+    runner_features: Mapping[str, str] = {}
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Identify the target by its runner and its name."""
@@ -132,7 +137,18 @@ class RunnerHostingProvider(BaseHostingProvider):
         count_text = str(len(candidates)) if candidates else "none yet"
         message = f"Other releases available as rollback targets: {count_text}."
         findings.append(Finding("ok" if candidates else "warning", message, code="targets"))
+        if message := self.describe_missing_features(access, *self.runner_features):
+            findings.append(Finding("warning", message, code="runner-features"))
         return findings
+
+    def describe_missing_features(self, access: ConnectionConfig, *features: str) -> str:
+        """Return a message if the runner is too old for any of these features, or else "". Raises ProviderError."""
+        target = runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))
+        supported = target.get("features")
+        if not isinstance(supported, list):
+            supported = []
+        missing = [self.runner_features[feature] for feature in features if feature not in supported]
+        return f"The runner is too old to {', or to '.join(missing)}. {UPGRADE_INSTRUCTION}" if missing else ""
 
     def get_handler(self, action: str) -> ActionHandler:
         if action == DRAIN_RELEASE.name:
@@ -237,6 +253,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             problem=status.problem,
             moving_to=status.pending_release,
             processes=status.processes,
+            dependencies=status.dependencies,
         )
         return live, status.pin
 
@@ -256,13 +273,16 @@ class RunnerHostingProvider(BaseHostingProvider):
         data = self._read(access, "status")
         try:
             deployments = tuple(_parse_release(release) for release in data["releases"][:MAX_RELEASES])
-            processes = data.get("processes")  # only Compose targets report them, and not on older runners
+            # Only Compose targets report these two, and not on older runners.
+            processes = data.get("processes")
+            dependencies = data.get("dependencies")
             status = TargetStatus(
                 current=sanitise_text(data["current"]),
                 detail=str(data["detail"]),
                 problem=str(data.get("problem") or ""),
                 deployments=deployments,
                 processes=None if processes is None else tuple(map(_parse_process, processes)),
+                dependencies=None if dependencies is None else tuple(map(_parse_dependency, dependencies)),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -305,6 +325,10 @@ def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
 
 def _parse_process(process: Mapping[str, Any]) -> ProcessStatus:
     return ProcessStatus(sanitise_text(process["name"]), int(process["restarts"]), bool(process["is_crashing"]))
+
+
+def _parse_dependency(dependency: Mapping[str, Any]) -> DependencyStatus:
+    return DependencyStatus(sanitise_text(dependency["name"]), sanitise_text(dependency["problem"]))
 
 
 def _classify_exit(result: JobResult) -> Outcome:

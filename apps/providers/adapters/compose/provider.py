@@ -8,7 +8,7 @@ from typing import Any
 
 from rollback_portal.sdk.contract import CommandLine, Field
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
-from rollback_portal.sdk.runners import ComposeDeployMode, JobKind
+from rollback_portal.sdk.runners import ComposeDeployMode, ComposeFeature, JobKind
 from rollback_portal.sdk.shared.runner_hosting import ACTIONS, RunnerHostingProvider
 
 DATA_STORES = "db|*[-_]db|db[-_]*|database|*postgres*|pg|pgbouncer|mysql*|mariadb*|mongo*|redis*|valkey*|rabbitmq|minio"
@@ -51,6 +51,9 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
+RUNNER_FEATURES: Mapping[str, str] = {
+    ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
+}
 
 
 class Compose(RunnerHostingProvider):
@@ -59,6 +62,7 @@ class Compose(RunnerHostingProvider):
     slug = "compose"
     name = "Docker Compose"
     runner_kind = JobKind.COMPOSE
+    runner_features = RUNNER_FEATURES
     settings = (
         Field(
             "target",
