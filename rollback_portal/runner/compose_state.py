@@ -26,7 +26,7 @@ class ProjectState:
         """Read the state. Raises JobRejectedError."""
         config = project.read_config()
         containers = project.list_containers(config)
-        data_stores = {n: containers[n] for n in config.services if is_data_store(n, config.get_image(n))}
+        data_stores = {
             name: containers[name] for name in config.services if is_data_store(name, config.get_image(name))
         }
         return cls(config, {service: containers[service] for service in project.select_services(config)}, data_stores)
