@@ -46,7 +46,6 @@ from apps.communications.api.subscribers import router as subscribers
 from apps.communications.api.updates import router as communications
 from apps.core.api.deprecated_names import FieldNameTranslator, get_deprecated_names
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.deployments.api.deployments import router as deployments
 from apps.detection.alert_api import router as alerts
 from apps.detection.api import router as detection
 from apps.drills.api import router as drills
@@ -69,6 +68,7 @@ from apps.providers.api.runners import router as runners
 from apps.providers.api.webhooks import router as webhooks
 from apps.readiness.api import router as readiness
 from apps.readiness.gate_api import router as deploy_gate
+from apps.releases.api.deployments import router as deployments
 from apps.rollbacks.api.advice import router as advice
 from apps.rollbacks.api.dry_run import router as dry_runs
 from apps.rollbacks.api.groups import router as rollback_groups

@@ -16,9 +16,9 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.deployments.models import Environment
 from apps.detection.models import Watch
-from apps.detection.verification.observations import restart_after_clock_jump
 from apps.health.models import ProbeRound
 from apps.readiness import rechecks
+from apps.releases.verification.observations import restart_after_clock_jump
 from apps.rollbacks.models import Rollback, RowCount, Worker
 
 logger = logging.getLogger(__name__)

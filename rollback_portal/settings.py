@@ -65,6 +65,7 @@ INSTALLED_APPS = [
     "apps.approvals",
     "apps.deployments",
     "apps.health",
+    "apps.releases",
     "apps.playbooks",
     "apps.incidents",
     "apps.checks",

@@ -35,6 +35,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("approvals/", include("apps.approvals.urls")),
     path("", include("apps.approvals.rule_urls")),
     path("", include("apps.deployments.urls")),
+    path("", include("apps.releases.urls")),
     path("", include("apps.playbooks.urls")),
     path("", include("apps.dashboard.urls")),
     path("", include("apps.checklists.urls")),

@@ -22,9 +22,7 @@ from apps.assistants import references
 from apps.assistants.references import Arguments, EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import PAGE_SIZE, Fields, select_fields
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.api import deployments as deployments_api
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.targets.candidates import resolve_target
 from apps.incidents import streams
 from apps.incidents.api import incidents as incidents_api
 from apps.incidents.api.schemas import serialize_incident, serialize_summary
@@ -34,6 +32,8 @@ from apps.playbooks.models import Revision
 from apps.playbooks.permissions import may_edit
 from apps.readiness.api import get_environment_readiness
 from apps.readiness.links import get_readiness_url
+from apps.releases.api import deployments as deployments_api
+from apps.releases.targets.candidates import resolve_target
 from apps.rollbacks import declaration
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.api import rollbacks as rollbacks_api
@@ -247,7 +247,7 @@ def _describe_release(request: Request, deployment: Deployment) -> Fields:
 
 def _describe_environment(environment: Environment) -> Fields:
     slug = environment.service.slug
-    url = settings.BASE_URL + reverse("deployments:service", args=[slug])
+    url = settings.BASE_URL + reverse("releases:service", args=[slug])
     return {"service": slug, "environment": environment.name, "html_url": url}
 
 

@@ -21,7 +21,6 @@ from apps.assistants.references import EnvironmentArguments, IncidentArguments, 
 from apps.assistants.results import Fields, select_fields
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
 from apps.detection.detections import lock_environment
 from apps.incidents import lifecycle, notes, scope
 from apps.incidents.api.schemas import serialize_summary
@@ -30,6 +29,7 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import clean_text
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.releases.tracking import host_polling
 from apps.rollbacks import declaration, proposals
 from apps.rollbacks.models import Rollback, RollbackQuerySet
 from apps.rollbacks.permissions import may_propose

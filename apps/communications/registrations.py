@@ -16,10 +16,10 @@ from apps.communications.notifications import (
 from apps.communications.paging import chat_acknowledgement, lifecycle
 from apps.communications.subscribers import mailing, subscriptions
 from apps.communications.updates import approval, playbook_messages, posting
-from apps.detection.failed_verifications import register_failure_notifier
 from apps.incidents.commitments import register_follow_up_source
 from apps.incidents.merging import register_merge_handler
 from apps.providers.connections.webhooks import hook_received
+from apps.releases.verification.hooks import register_failure_handler
 from apps.rollbacks.planning import approved_plan
 from apps.timeline.audit_log import event_recorded
 
@@ -41,7 +41,7 @@ hook_received.connect(mailing.handle_webhook, dispatch_uid="communications.maili
 hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
 
-register_failure_notifier(failed_verifications.notify_of_failure)
+register_failure_handler(failed_verifications.notify_of_failure)
 register_merge_handler(lifecycle.transfer_to_survivor)
 
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from zlib import crc32
 
 from django.urls import reverse
 
@@ -11,14 +12,39 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
-from apps.deployments.targets.candidates import Target, explain_no_target, list_targets, select_for_proposal
 from apps.health.status import Health
 from apps.incidents.environment_status import get_overall_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.next_step import NextStep
 from apps.incidents.states import IncidentState
+from apps.releases.targets.candidates import Target, explain_no_target, list_targets, select_for_proposal
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StageState
+
+
+@dataclass(frozen=True)
+class NextStep:
+    """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
+
+    Without a button, `waiting_reason` explains who or what it is waiting for.
+    """
+
+    title: str
+    text: str
+    state: str = "open"
+    of: str = "incident"
+    url: str = ""
+    action: str = ""
+    icon: str = ""
+    waiting_reason: str = ""
+    target: Target | None = field(default=None, repr=False)  # of the suggested rollback
+
+    @property
+    def digest(self) -> str:
+        """A checksum by which the incident page detects that the recommended action has changed and must be redrawn."""
+        summary = repr(self)
+        if self.target:  # left out of the repr because its age changes constantly, so add only its stable fields
+            summary += f"{self.target.state} {self.target.eligibility.label} {self.target.staleness}"
+        return f"{crc32(summary.encode()):x}"
 
 
 def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextStep | None:
@@ -55,7 +81,7 @@ def get_default_step(incident: Incident, person: Person | None) -> NextStep:
             "No rollback target",
             f"{explain_no_target(targets)} Mark a release as known good, or roll forward with a fix.",
             state="open",
-            url=reverse("deployments:service", args=[incident.service.slug]),
+            url=reverse("releases:service", args=[incident.service.slug]),
             action="Select a known-good release",
         )
     proposal_step = _build_proposal_step(incident, rollback_target, current_health)

@@ -22,12 +22,12 @@ from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases.verdicts import build_has_verdict_filter
 from apps.deployments.verification import HAS_FAILED_VERIFICATION
 from apps.health.readings import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.readiness.results import ReadinessState
+from apps.releases.verdicts import build_has_verdict_filter
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Visibility as Audience
 

@@ -11,9 +11,9 @@ from apps.approvals.models import PendingAcknowledgement
 from apps.communications.models import Page
 from apps.core.database_functions import database_function
 from apps.deployments.models import Dependency, Environment
-from apps.deployments.releases.still_running import annotate_rollback_origin
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident, Note
+from apps.releases.still_running import annotate_rollback_origin
 from apps.rollbacks.models import Rollback
 
 

@@ -11,19 +11,18 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.communications.updates.posting import get_updates
-from apps.dashboard.next_step import get_default_step, get_failed_check_step
+from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
-from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import ReleaseWindow
-from apps.deployments.targets.candidates import Suspect
+from apps.deployments.windows import find_window
 from apps.health.status import Health
 from apps.incidents import scope
 from apps.incidents.affected import AffectedNames, get_affected_names
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.next_step import NextStep
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline, rank_suspects
 from apps.incidents.states import IncidentState
+from apps.incidents.suspects import Suspect
 from apps.rollbacks import incident_progress
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback

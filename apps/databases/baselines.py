@@ -15,8 +15,8 @@ from django.db.models import Min, Q, QuerySet
 from apps.databases.models import BaselineStatus, SchemaBaseline
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.targets.candidates import list_targets
 from apps.incidents.models import Incident
+from apps.releases.targets.candidates import list_targets
 
 MAX_GO_LIVE_DELAY = timedelta(minutes=2)
 FOLLOW_UP_DELAYS = (timedelta(seconds=30), timedelta(minutes=2), timedelta(minutes=5))  # since go-live

@@ -24,11 +24,11 @@ from apps.databases.evidence import list_databases
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaComparison, SchemaExemption
 from apps.databases.sources import DATABASE_ROLES
 from apps.deployments.archive_guard import require_active
+from apps.deployments.locks import lock_environment
+from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.production.live_release import lock_environment
-from apps.deployments.production.merging import resolve_deployment_id
-from apps.deployments.targets.listeners import notify_target_listeners
+from apps.releases.targets.listeners import notify_target_listeners
 from apps.timeline.audit_log import record_event
 
 EXEMPTION_CHANGE_KIND = "schema.exemption"

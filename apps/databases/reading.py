@@ -24,11 +24,11 @@ from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Environment
-from apps.deployments.targets.listeners import notify_target_listeners
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
+from apps.releases.targets.listeners import notify_target_listeners
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, SupportsCatalogue
 from rollback_portal.sdk.contract import ErrorCategory, ProviderError

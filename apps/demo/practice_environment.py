@@ -17,6 +17,7 @@ from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 
 STAGING = "staging"
@@ -62,7 +63,7 @@ def create_staging(
         connections={**dedicated_connections, **chat_connections},
     )
     for release in staging_accounts["vercel"]["objects"]["deployments"]:
-        deployment = lifecycle.register_deployment(
+        deployment = register_deployment(
             environment,
             by=SYSTEM,
             reference=release["id"],

@@ -48,6 +48,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 
 MAIN_TEAM = TEAMS[0]
@@ -232,7 +233,7 @@ def register_releases(team: Team, environment: Environment, hosted_deployments: 
                 "migrations": team.service.migrations,
                 "env_changes": team.service.env_changes,
             }
-        deployment = lifecycle.register_deployment(
+        deployment = register_deployment(
             environment,
             by=SYSTEM,
             reference=release["id"],

@@ -1,4 +1,4 @@
-"""Lifecycle of services, environments and deployments, including the live release and freezes."""
+"""Lifecycle of services and environments, including their freezes."""
 
 from __future__ import annotations
 
@@ -25,18 +25,12 @@ from apps.deployments.freezes.kill_switch import create_switch, lock_organisatio
 from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.freezes.lifting import lift, request_lift
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
+from apps.deployments.locks import lock_environment
 from apps.deployments.models import Environment, EnvironmentConnection, Service
 from apps.deployments.monitoring import MONITORING_SOURCE, PREVIOUS_THRESHOLD_KEY, MonitoringChange
 from apps.deployments.monitoring_settings import save_monitoring
+from apps.deployments.prerequisites import set_requirement
 from apps.deployments.production.account_history import record_production_accounts
-from apps.deployments.production.live_release import (
-    lift_pin,
-    lock_environment,
-    record_went_live,
-)
-from apps.deployments.registration import register_deployment
-from apps.deployments.releases.marking import mark_good, mark_unfit
-from apps.deployments.releases.promotion import set_requirement
 from apps.deployments.renaming import rename_environment
 from apps.deployments.runner_assignments import authorise_runner, describe_runner_access
 from apps.deployments.service_description import change_service
@@ -53,11 +47,6 @@ __all__ = [
     "create_service",
     "freeze",
     "lift",
-    "lift_pin",
-    "mark_good",
-    "mark_unfit",
-    "record_went_live",
-    "register_deployment",
     "request_lift",
 ]
 

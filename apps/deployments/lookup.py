@@ -10,7 +10,7 @@ from django.db.models import Q
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Environment, Service
+from apps.deployments.models import Deployment, Environment, Service
 
 
 class RequestedScope(NamedTuple):
@@ -50,3 +50,15 @@ def _match_id_or_field(field: str, reference: str) -> Q:
         return Q(pk=UUID(reference))
     except ValueError:
         return Q(**{f"{field}__or_former": reference})
+
+
+def resolve_deployment_id(deployment_id: str | UUID) -> str:
+    """Return the ID of the deployment that this one was merged into, or else the argument. Checks no permission."""
+    try:
+        parsed_id = UUID(str(deployment_id))
+    except ValueError:
+        return str(deployment_id)
+    if Deployment.objects.filter(pk=parsed_id).exists():  # a merge deletes the row, so it has not been merged yet
+        return str(parsed_id)
+    survivor = Deployment.objects.filter(merged_ids__contains=[parsed_id]).first()
+    return str(survivor.pk if survivor else deployment_id)

@@ -133,7 +133,7 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
         name=reservation.person.name,
         person=str(reservation.person_id),
         reason=reason,
-        url=reverse("deployments:service", args=[environment.service.slug], fragment=environment.name),
+        url=reverse("releases:service", args=[environment.service.slug], fragment=environment.name),
         **get_environment_names(environment),
     )
     return reservation

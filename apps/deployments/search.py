@@ -43,7 +43,7 @@ def search_services(viewer: Principal, query: SearchQuery, limit: int) -> list[S
         SearchResult(
             id=str(service.pk),
             title=service.name,
-            url=reverse("deployments:service", args=[service.slug]),
+            url=reverse("releases:service", args=[service.slug]),
             detail=_describe_service(service),
         )
         for service in query.search_by_name(Service.objects.visible_to(viewer), "slug", FORMER_SLUGS)[:limit]
@@ -120,7 +120,7 @@ def _build_release_result(release: Deployment) -> SearchResult:
     return SearchResult(
         id=str(release.pk),
         title=release.version,
-        url=f"{reverse('deployments:service', args=[release.service.slug])}#deployment-{release.pk}",
+        url=f"{reverse('releases:service', args=[release.service.slug])}#deployment-{release.pk}",
         detail=" · ".join(filter(None, (location, release.commit[:SHORT_COMMIT_LENGTH], release.summary))),
         timestamp=release.deployed_at,
     )

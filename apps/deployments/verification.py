@@ -1,4 +1,4 @@
-"""The automatic verdict on a deployment, which `apps.detection.verification` reaches by observing it."""
+"""The automatic verdict on a deployment, which `apps.releases.verification` reaches by observing it."""
 
 from __future__ import annotations
 

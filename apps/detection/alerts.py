@@ -21,13 +21,13 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.archive_guard import lock_if_active
+from apps.deployments.maintenance import find_maintenance
 from apps.deployments.models import Environment
 from apps.detection import alert_incidents, alert_storage, events
 from apps.detection.alert_incidents import Activation, record_alert_event
 from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
 from apps.detection.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
 from apps.detection.detections import lock_environment
-from apps.detection.maintenance import find_maintenance
 from apps.detection.models import Alert, AlertOutcome, AlertRule
 from apps.incidents.models import Incident
 from apps.providers import registry

@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from uuid import UUID
 
-from django.db import transaction
 from django.db.models import Max, QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils.text import Truncator
 
-from apps.core.hooks import RequiredHook
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.targets.candidates import resolve_target
 from apps.detection.models import Watch
 from apps.incidents.models import Incident
+from apps.releases.targets.candidates import resolve_target
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
@@ -58,27 +55,8 @@ class VerificationFailure:
         return reverse("detection:failed_verification", args=[self.deployment.pk])
 
 
-FailureNotifier = Callable[[VerificationFailure], object]
-
-_notifier: RequiredHook[FailureNotifier] = RequiredHook("failure notifier")
-
-
-def register_failure_notifier(notifier: FailureNotifier) -> None:
-    """Register a function that queues notifications. It runs in the verdict's transaction and must be idempotent."""
-    _notifier.set(notifier)
-
-
-@transaction.atomic
-def handle_failure(deployment: Deployment) -> None:
-    """Queue notifications of a failed verification, and have the environment's automatic rollback monitors run now.
-
-    Call this in the transaction that stores the failure, so that the follow-up work commits with it. Idempotent.
-    """
-    failure = find_failure(deployment)
-    if failure is None:
-        return
-    notify = _notifier.get()  # registered by another app
-    notify(failure)
+def wake_monitors(deployment: Deployment) -> None:
+    """Have the environment's automatic rollback monitors run now. Call this in a transaction."""
     watches = Watch.objects.filter(environment=deployment.environment_id, ended_at=None)
     # A watch is one such monitor. Skip locked ones rather than wait: they see the failure at their next regular poll.
     unlocked_watches = watches.order_by().select_for_update(skip_locked=True, no_key=True)

@@ -10,7 +10,6 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_polling
 from apps.detection.correlation import Signal
 from apps.detection.detections import lock_environment, match_incident
 from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
@@ -19,6 +18,7 @@ from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.scope_changes import mark_affected_again
 from apps.playbooks.library import get_definition
+from apps.releases.tracking import host_polling
 from apps.rollbacks import proposals
 from apps.rollbacks.declaration import get_default_severity
 from apps.rollbacks.environment_queue import is_only_monitoring

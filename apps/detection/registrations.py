@@ -1,12 +1,11 @@
 """Registers this app's callbacks with the hooks and signals of other modules."""
 
 from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.detection import alerts, merging, pre_approvals, thresholds
-from apps.detection.verification import retries
+from apps.detection import alerts, failed_verifications, merging, pre_approvals, thresholds
 from apps.health.status import register_measurement_source
 from apps.incidents.merging import register_merge_handler
 from apps.providers.connections.webhooks import hook_received
-from apps.timeline.audit_log import event_recorded
+from apps.releases.verification.hooks import register_failure_handler
 
 # Approval requests: called when the last vote decides a request, or when it expires.
 register_decision_handlers(
@@ -25,5 +24,4 @@ register_merge_handler(merging.move_signals)
 # Pages: the health of each environment.
 register_measurement_source(thresholds.iter_measurements)
 
-# Release verification.
-event_recorded.connect(retries.on_event_recorded, dispatch_uid="detection.verification_retries")
+register_failure_handler(failed_verifications.wake_monitors)

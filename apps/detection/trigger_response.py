@@ -17,8 +17,6 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.events import VERIFICATION_REQUESTED
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_polling
-from apps.deployments.targets.candidates import resolve_target
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
@@ -31,13 +29,15 @@ from apps.detection.failed_verifications import (
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
-from apps.health.baseline import began_during_outage, follows_failed_release
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE
 from apps.health.source_changes import find_last_change
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.views.presenters import describe_trigger
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking import host_polling
+from apps.releases.verification.baseline import began_during_outage, follows_failed_release
 from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback

@@ -13,11 +13,11 @@ from apps.deployments import lifecycle as services
 from apps.deployments import validation
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment, Service
-from apps.deployments.targets.probe import probe_targets
 from apps.getting_started.discovery import ResourceChoice
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.providers.runners.probe_route import build_probe_route
+from apps.releases.targets.probe import probe_targets
 
 
 @dataclass(frozen=True)

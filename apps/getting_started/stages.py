@@ -20,9 +20,9 @@ from apps.approvals.rules.approvers import get_approvers, get_participants, list
 from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.deployments.targets.candidates import Target, list_targets, select_for_proposal
-from apps.deployments.targets.eligibility import MAY_BE_KNOWN_GOOD, filter_default_targets
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
+from apps.releases.targets.candidates import Target, list_targets, select_for_proposal
+from apps.releases.targets.eligibility import MAY_BE_KNOWN_GOOD, filter_default_targets
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
 ACTIONABLE_LEVELS = ("error", "warning")  # levels of connection findings that need attention

@@ -24,7 +24,6 @@ from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Environment
-from apps.deployments.targets import hosted_releases
 from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.discovery import ResourceChoice, list_discovery_providers
@@ -43,6 +42,7 @@ from apps.providers.models import RunnerState
 from apps.providers.views import tiles
 from apps.providers.views.forms import call_with_form_errors
 from apps.providers.views.runner_forms import list_selectable_runners
+from apps.releases.targets import hosted_releases
 
 
 @require_GET

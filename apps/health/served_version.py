@@ -1,4 +1,4 @@
-"""Reads which version the public URL serves, to verify that a change has reached customers."""
+"""Reads which version the public URL serves."""
 
 from __future__ import annotations
 
@@ -6,18 +6,15 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Environment
 from apps.deployments.monitoring_settings import load_headers
 from apps.deployments.runner_assignments import find_probe_route
-from apps.deployments.versions import is_same_version
 from apps.health.definition import build_url, get_version_path
 from apps.health.probing import PathResult
 from apps.health.redirects import RedirectChain, follow_url
 from rollback_portal.sdk.http_client import Response
 
-SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"
 MAX_VERSION_LENGTH = 100
-MIN_COMMIT_LENGTH = 7
 
 
 @dataclass(frozen=True)
@@ -27,15 +24,6 @@ class VersionReading:
     version: str | None
     text: str
     status: int | None = None
-
-
-@dataclass(frozen=True)
-class ServingCheck:
-    """Whether a given deployment is being served. `proof` is satisfied, not_yet or unreadable."""
-
-    proof: str
-    text: str
-    version: str | None = None
 
 
 def fetch_version(environment: Environment) -> VersionReading:
@@ -82,28 +70,6 @@ def parse_version(response: Response, endpoint: Mapping[str, object]) -> Version
         return VersionReading(version, f"The public URL is serving {version}.", response.status)
     text = f"The public URL returned {response.status} without {source_label}, so the version is unknown."
     return VersionReading(None, text, response.status)
-
-
-def check_serving(environment: Environment, deployment: Deployment) -> ServingCheck:
-    """Check once whether `deployment` is being served, matching on its reference, version or commit."""
-    reading = fetch_version(environment)
-    if reading.version is None:
-        return ServingCheck(UNREADABLE, reading.text)
-    if matches_deployment(reading.version, deployment):
-        return ServingCheck(SATISFIED, f"{environment.public_url} is serving {reading.version}.", reading.version)
-    return ServingCheck(NOT_YET, f"{environment.public_url} is still serving {reading.version}.", reading.version)
-
-
-def matches_deployment(version: str, deployment: Deployment) -> bool:
-    """Return True if `version` identifies this deployment. Abbreviated commits need at least 7 characters."""
-    identifiers = {*deployment.references, deployment.version, deployment.commit}
-    if version and version in identifiers:
-        return True
-    if is_same_version(version, deployment.version):
-        return True
-    # Either side may have the abbreviated commit.
-    shorter, longer = sorted((version.lower(), deployment.commit.lower()), key=len)
-    return len(shorter) >= MIN_COMMIT_LENGTH and longer.startswith(shorter)
 
 
 def _read_header(response: Response, endpoint: Mapping[str, object]) -> str:

@@ -14,8 +14,8 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.core.hooks import HookList
+from apps.deployments.live_sources import list_crashing_processes
 from apps.deployments.models import Environment
-from apps.deployments.production.live_status import list_crashing_processes
 from apps.health import readings
 
 ERROR_RATE = "error_rate"

@@ -1,42 +1,14 @@
-"""The types in which higher apps describe an incident's next step, and the check that can block its resolution."""
+"""The type in which higher apps describe a follow-up, and the check that can block an incident's resolution."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
-from zlib import crc32
 
 from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
 from apps.core.hooks import RequiredHook
-from apps.deployments.targets.candidates import Target
 from apps.incidents.models import Incident
-
-
-@dataclass(frozen=True)
-class NextStep:
-    """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
-
-    Without a button, `waiting_reason` explains who or what it is waiting for.
-    """
-
-    title: str
-    text: str
-    state: str = "open"
-    of: str = "incident"
-    url: str = ""
-    action: str = ""
-    icon: str = ""
-    waiting_reason: str = ""
-    target: Target | None = field(default=None, repr=False)  # of the suggested rollback
-
-    @property
-    def digest(self) -> str:
-        """A checksum by which the incident page detects that the recommended action has changed and must be redrawn."""
-        summary = repr(self)
-        if self.target:  # left out of the repr because its age changes constantly, so add only its stable fields
-            summary += f"{self.target.state} {self.target.eligibility.label} {self.target.staleness}"
-        return f"{crc32(summary.encode()):x}"
 
 
 @dataclass(frozen=True)

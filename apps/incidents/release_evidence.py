@@ -1,4 +1,4 @@
-"""Subqueries that tell the deployments app which releases caused an incident, or were live during one."""
+"""Subqueries that tell which releases caused an incident, or were live during one."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from django.db.models import DateTimeField, Exists, F, OuterRef, Q, QuerySet, Su
 from django.db.models.fields.json import KT
 from django.db.models.functions import Cast, Coalesce, JSONArray, JSONObject
 
-from apps.deployments.targets.eligibility import IncidentSource
 from apps.incidents import events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.timeline.models import Event
@@ -102,6 +101,3 @@ def _match_real(prefix: str = "") -> Q:
 def _match_false_alarm(prefix: str) -> Q:
     """An incident that a user declared is real even if an alert that joined it was a false positive."""
     return Q((f"{prefix}detected", True), (f"{prefix}detection__confirmed", False))
-
-
-INCIDENT_SOURCE = IncidentSource(get_causes, list_impacts)

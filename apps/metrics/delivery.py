@@ -21,14 +21,14 @@ from django.utils import timezone
 from apps.accounts.visibility import filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.production.live_release import MAX_CLOCK_SKEW
-from apps.deployments.releases.verdicts import filter_service_wide_rollbacks
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.models import Incident
 from apps.incidents.release_evidence import get_causes
 from apps.metrics.definitions import TIME_TO_ROLLBACK
 from apps.metrics.report import to_number
 from apps.metrics.selection import Selection
+from apps.releases.tracking.live_release import MAX_CLOCK_SKEW
+from apps.releases.verdicts import filter_service_wide_rollbacks
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 

@@ -9,14 +9,14 @@ from django.utils import timezone
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.updates.fact_check import list_data_losses
 from apps.deployments.models import Deployment
-from apps.deployments.releases.redeployment import list_root_causes
-from apps.deployments.targets.suspects import describe_changes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.release_evidence import get_causes
 from apps.incidents.scope import describe_environments, get_runs_with_duplicates
+from apps.incidents.suspects import describe_changes
 from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
+from apps.releases.gate.redeployment import list_root_causes
 from apps.rollbacks.commits.code_changes import get_code_changes
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import RollbackState

@@ -15,10 +15,6 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import HostReport, fetch_host_report
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.targets import image_checks
-from apps.deployments.targets.candidates import resolve_target
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
@@ -27,6 +23,10 @@ from apps.playbooks.models import Revision
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckResult
 from apps.readiness.stored_results import parse_results
+from apps.releases.targets import image_checks
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.host import HostReport, fetch_host_report
+from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.advice.plan_preview import PlanPreview, build_anonymous_requester, preview_plan
 from apps.rollbacks.planning import available_playbooks
@@ -124,7 +124,7 @@ class CheckContext:
     @property
     def service_url(self) -> str:
         """The path of the service's page, which lists the environment's releases."""
-        return reverse("deployments:service", args=[self.environment.service.slug], fragment="deployments")
+        return reverse("releases:service", args=[self.environment.service.slug], fragment="deployments")
 
     @property
     def settings_url(self) -> str:

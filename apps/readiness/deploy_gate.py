@@ -10,15 +10,16 @@ from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import find_release_blocks
 from apps.deployments.models import Environment, Freeze, Service
-from apps.deployments.releases import identity, promotion, redeployment, resolving
-from apps.deployments.releases.identification import Identification, identify
-from apps.deployments.releases.marking import get_known_bad_reason
-from apps.deployments.releases.names import ReleaseName, parse_name
-from apps.deployments.releases.resolving import Resolution
-from apps.deployments.releases.verdicts import KNOWN_BAD, Verdict
 from apps.deployments.versions import get_commit_hash
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
+from apps.releases.gate import identity, promotion, redeployment
+from apps.releases.gate.identification import Identification, identify
+from apps.releases.identity import resolving
+from apps.releases.identity.names import ReleaseName, parse_name
+from apps.releases.identity.resolving import Resolution
+from apps.releases.marking import get_known_bad_reason
+from apps.releases.verdicts import KNOWN_BAD, Verdict
 from apps.rollbacks.freeze_exemptions import is_exempt
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES

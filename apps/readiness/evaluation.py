@@ -86,7 +86,7 @@ def _run_isolated(name: CheckName, context: CheckContext) -> list[CheckResult]:
 def _build_error_result(name: CheckName, environment: Environment) -> CheckResult:
     fix = Fix(
         "Check again. If it keeps failing, ask the portal's operator to look at the log.",
-        reverse("deployments:service", args=[environment.service.slug]),
+        reverse("releases:service", args=[environment.service.slug]),
     )
     message = "The check failed with an internal error."
     return CheckResult(name, ReadinessState.UNKNOWN, message, INTERNAL_ERROR_CAUSE, fix)

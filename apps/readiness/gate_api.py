@@ -14,10 +14,10 @@ from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.deployments import permissions, validation
 from apps.deployments.lookup import resolve_environment, resolve_service
-from apps.deployments.releases.identification import IdentificationState
-from apps.deployments.releases.names import add_digest
-from apps.deployments.releases.promotion import Requirement, RequirementState
 from apps.readiness import deploy_gate
+from apps.releases.gate.identification import IdentificationState
+from apps.releases.gate.promotion import Requirement, RequirementState
+from apps.releases.identity.names import add_digest
 
 router = Router(tags=["deployments"])
 

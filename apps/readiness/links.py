@@ -8,7 +8,7 @@ from apps.playbooks.models import Revision
 
 def get_readiness_url(environment: Environment) -> str:
     """Return the path of the environment's checks on its service's page."""
-    return f"{reverse('deployments:service', args=[environment.service.slug])}#readiness-{environment.pk}"
+    return f"{reverse('releases:service', args=[environment.service.slug])}#readiness-{environment.pk}"
 
 
 def get_dry_run_url(environment: Environment, revision: Revision) -> str:

@@ -16,13 +16,13 @@ from apps.accounts.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.deployments.image_models import ImageState
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases import promotion
-from apps.deployments.releases.resolving import Resolution
-from apps.deployments.targets import candidates
-from apps.deployments.targets.candidates import Target
 from apps.readiness import current, gate_overrides
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
+from apps.releases.gate import promotion
+from apps.releases.identity.resolving import Resolution
+from apps.releases.targets import candidates
+from apps.releases.targets.candidates import Target
 from apps.rollbacks.planning.schema_compatibility import ADDITIVE
 
 TARGET_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)

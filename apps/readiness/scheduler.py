@@ -24,10 +24,10 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, start_thread
 from apps.deployments.models import Environment, EnvironmentConnection
-from apps.deployments.production.poll_schedule import get_min_interval
 from apps.readiness import checking, rate_limits
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rate_limits import POLLS_PER_CHECK, HostingAccount
+from apps.releases.tracking.poll_schedule import get_min_interval
 from apps.rollbacks.models import Rollback
 from apps.timeline.isolation.row_security import release_connection
 

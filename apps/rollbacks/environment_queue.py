@@ -9,6 +9,7 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 
@@ -41,6 +42,12 @@ def is_only_monitoring(run: Rollback) -> bool:
     # `hold_progress` tracks a check that must keep passing for a set time.
     is_confirming = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
     return is_confirming and all(map(_is_passive_step, remaining_steps))  # only checks and notifications remain
+
+
+def describe_verification_blocker(environment: Environment) -> str:
+    """Return "the rollback" until an active run has made all its changes, including turning off maintenance mode."""
+    runs = Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES)
+    return "" if all(map(is_only_monitoring, runs)) else "the rollback"
 
 
 def list_remaining_steps(run: Rollback) -> list[Step]:

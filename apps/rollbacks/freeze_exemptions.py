@@ -11,10 +11,10 @@ from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases.identity import is_release
-from apps.deployments.releases.names import ReleaseName
-from apps.deployments.releases.promotion import has_served
 from apps.deployments.versions import is_same_commit
+from apps.releases.gate.identity import is_release
+from apps.releases.gate.promotion import has_served
+from apps.releases.identity.names import ReleaseName
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState

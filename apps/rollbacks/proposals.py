@@ -25,8 +25,6 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_polling
-from apps.deployments.targets.candidates import resolve_target
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.drill_dates import can_run_in
@@ -35,6 +33,8 @@ from apps.playbooks.file_format.inputs import resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking import host_polling
 from apps.rollbacks import checklists, events, paused_runs, permissions
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request

@@ -4,13 +4,15 @@ from apps.accounts.people.erasure import register_erasure_blocker
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.deployments.archiving import register_archive_blocker
 from apps.deployments.freezes import lifting
-from apps.deployments.production import release_changes
 from apps.incidents import merging, next_step
 from apps.providers.connections.webhooks import hook_received
+from apps.releases.tracking import release_changes
+from apps.releases.verification.hooks import register_verification_blocker
 from apps.rollbacks import (
     blocked_runs,
     blockers,
     commands,
+    environment_queue,
     incident_merging,
     lifecycle,
     paused_runs,
@@ -60,3 +62,4 @@ next_step.register_resolution_blocker(blockers.describe_pending_cleanup)
 register_archive_blocker(blockers.list_unfinished_runs)
 register_erasure_blocker(blockers.get_erasure_blocker)
 release_changes.register_cause_resolver(release_cause.find_release_cause)
+register_verification_blocker(environment_queue.describe_verification_blocker)

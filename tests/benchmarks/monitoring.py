@@ -25,11 +25,11 @@ from django.utils import timezone
 from apps.checks import probe
 from apps.checks.models import Probe
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, FreezeSwitch
-from apps.deployments.production import host_polling
-from apps.deployments.targets import probe as target_probe
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from apps.releases.targets import probe as target_probe
+from apps.releases.tracking import host_polling
 from tests.benchmarks.footprint import CpuUsage, measure_cpu
 from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack

@@ -21,14 +21,14 @@ from apps.databases import baselines, reading
 from apps.databases.models import SchemaSource
 from apps.deployments.image_models import ImageState, RegistryImage
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.targets import image_checks, image_lookup
-from apps.deployments.targets import probe as target_probe
 from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.readiness import change_events, checking, polled_inputs, rechecks
 from apps.readiness.models import EnvironmentReadiness
+from apps.releases.targets import image_checks, image_lookup
+from apps.releases.targets import probe as target_probe
+from apps.releases.tracking.host import fetch_host_report
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from tests.accounts.factories import PersonFactory
 from tests.benchmarks import monitoring

@@ -24,10 +24,10 @@ os.environ.setdefault("DATABASE_URL", "postgres:///unused")  # the models are ne
 django.setup()
 
 from apps.deployments.verification import DEFAULT_VERIFICATION_MINUTES, VerificationState  # noqa: E402
-from apps.detection.verification.decision import Evidence, decide  # noqa: E402
-from apps.health import baseline  # noqa: E402
 from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample  # noqa: E402
 from apps.health.window import MINUTE, Window  # noqa: E402
+from apps.releases.verification import baseline  # noqa: E402
+from apps.releases.verification.decision import Evidence, decide  # noqa: E402
 
 SERIES_PREFIXES = ("realAWSCloudwatch/", "realKnownCause/ec2_request_latency")
 STEP = 5 * MINUTE  # between the values of a series

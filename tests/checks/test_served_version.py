@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.deployments.models import Deployment
-from apps.health.served_version import check_serving, fetch_version, matches_deployment
+from apps.health.served_version import fetch_version
+from apps.releases.tracking.serving import check_serving, matches_deployment
 from tests.incidents.factories import create_live_deployment
 
 

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 import yaml
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory, TokenFactory
@@ -102,7 +102,7 @@ def runner(
 def roll_back_to(reference: str) -> None:
     """Record a rollback that pins the environment to the deployment with this reference."""
     target = Deployment.objects.get(reference=reference)
-    lifecycle.record_went_live(target.environment, target, by=SYSTEM, pinned=True)
+    record_went_live(target.environment, target, by=SYSTEM, pinned=True)
 
 
 def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:

@@ -18,7 +18,7 @@ from apps.communications.models import Component, Maintenance
 from apps.communications.status_page import public_page
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.maintenance_notifications import notify_of_maintenance
-from apps.deployments.releases.windows import plan_window
+from apps.deployments.windows import plan_window
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import ADA, deliver, list_emails

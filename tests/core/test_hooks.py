@@ -13,10 +13,10 @@ from apps.accounts import dual_control
 from apps.accounts.models import Person
 from apps.approvals.rules import procedures
 from apps.core.hooks import HookList, RequiredHook
-from apps.deployments.production import release_changes
-from apps.deployments.targets import listeners
 from apps.incidents import next_step
 from apps.providers.connections import changes
+from apps.releases.targets import listeners
+from apps.releases.tracking import release_changes
 from apps.timeline.live import stream
 
 ROW = MagicMock()

@@ -6,10 +6,10 @@ from django.db import transaction
 from apps.databases import baselines, reading
 from apps.databases.evidence import Gap
 from apps.databases.models import SchemaBaseline
-from apps.deployments.production.live_release import record_went_live
-from apps.deployments.production.merging import merge_deployments
 from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, list_breaking_names
@@ -245,7 +245,7 @@ def test_snapshot_follows_a_merged_deployment(shop, postgres):
 
 def test_retention_keeps_the_snapshot_of_an_old_target(shop, monkeypatch):
     monkeypatch.setattr(baselines, "MAX_RECENT_BASELINES", 2)
-    monkeypatch.setattr("apps.deployments.targets.candidates.MAX_RECENT_TARGETS", 2)
+    monkeypatch.setattr("apps.releases.targets.candidates.MAX_RECENT_TARGETS", 2)
     target = shop.release("v1", good=True)
     for number in range(2, 7):
         shop.release(f"v{number}", good=False)

@@ -115,7 +115,7 @@ def test_large_schema_is_stored_once_and_never_loaded_for_a_verdict_or_a_page(sh
     browser = sign_in(PersonFactory(organisation=environment.organisation, roles=["admin"]))
     with CaptureQueriesContext(connection) as queries:
         assert shop.assess(target).compatibility == "safe"
-        assert browser.get(reverse("deployments:service", args=[environment.service.slug])).status_code == 200
+        assert browser.get(reverse("releases:service", args=[environment.service.slug])).status_code == 200
         assert (
             browser.get(reverse("schema:detail", args=[environment.service.slug, environment.name])).status_code == 200
         )

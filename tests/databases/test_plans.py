@@ -4,8 +4,8 @@ import pytest
 
 from apps.databases import exemptions, reading
 from apps.databases.models import ExemptionKind
-from apps.deployments.production.host_polling import poll_now
 from apps.incidents.models import Incident
+from apps.releases.tracking.host_polling import poll_now
 from apps.rollbacks import proposals
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.plan_types import load_plan

@@ -12,9 +12,6 @@ from apps.communications.notifications import dispatcher, group_notifications, r
 from apps.demo import seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import get_active_pin
-from apps.deployments.registration import poll_and_register
-from apps.deployments.targets.candidates import resolve_target
 from apps.detection.models import Alert
 from apps.drills import reminders
 from apps.drills.models import Drill
@@ -25,6 +22,9 @@ from apps.postmortems.staleness import find_out_of_date
 from apps.providers.models import Runner
 from apps.providers.simulation import Simulators
 from apps.readiness.checking import run_check
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.tracking.registration import poll_and_register
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback

@@ -11,6 +11,7 @@ from factory.django import DjangoModelFactory
 
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Service
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 
@@ -58,4 +59,4 @@ class DeploymentFactory(DjangoModelFactory):
     def _create(cls, model: type[Deployment], *args: Any, **kwargs: Any) -> Deployment:
         hours_ago = kwargs.pop("hours_ago", 0)
         kwargs.setdefault("deployed_at", timezone.now() - timedelta(hours=hours_ago))
-        return lifecycle.register_deployment(kwargs.pop("environment"), by=SYSTEM, **kwargs)
+        return register_deployment(kwargs.pop("environment"), by=SYSTEM, **kwargs)

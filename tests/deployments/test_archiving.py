@@ -18,11 +18,11 @@ from apps.core.pickers.widgets import PickerWidget
 from apps.deployments import archiving, lifecycle
 from apps.deployments.archive_guard import ArchivedError
 from apps.deployments.models import Environment
-from apps.deployments.overview import get_production_environments
-from apps.deployments.production import poll_schedule
 from apps.deployments.production.account_usage import reaches_production
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.releases.overview import get_production_environments
+from apps.releases.tracking import poll_schedule
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.conftest import make_api_client, make_browser

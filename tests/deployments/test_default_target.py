@@ -7,16 +7,17 @@ from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.overview import summarize_environments
-from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default
-from apps.deployments.targets.eligibility import get_eligibility
 from apps.detection import verdicts
 from apps.detection.detections import record_detection
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging, scope
 from apps.incidents.models import Incident
+from apps.releases.marking import mark_good
+from apps.releases.overview import summarize_environments
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -93,7 +94,7 @@ def test_window_is_the_environments_own(production):
 
 def test_newer_release_is_not_a_default(production, verified):
     older = production.deployments.get(version="v1")
-    lifecycle.record_went_live(production, older, by=SYSTEM, pinned=False)
+    record_went_live(production, older, by=SYSTEM, pinned=False)
     assert (get_status(verified), get_default(production)) == ("verified", None)
 
 
@@ -111,10 +112,10 @@ def test_automatic_rollback_finds_a_verified_target_behind_many_unverified_ones(
 
 
 def test_only_a_later_mark_overrides_a_failed_verification(production, verified, ada):
-    lifecycle.mark_good(verified, by=ada, reason="Looks fine")
+    mark_good(verified, by=ada, reason="Looks fine")
     fail_verification(verified)
     assert get_default(production) == "v1"
-    lifecycle.mark_good(verified, by=ada, reason="The errors came from the CDN")
+    mark_good(verified, by=ada, reason="The errors came from the CDN")
     assert (get_status(verified), get_default(production)) == ("marked_good", "v2")
 
 
@@ -129,7 +130,7 @@ def test_going_live_again_does_not_erase_a_failure(production):
     deployment = deploy(production, "v1", 9)
     fail_verification(deployment)
     deploy(production, "v2", 1)
-    lifecycle.record_went_live(production, Deployment.objects.get(pk=deployment.pk), by=SYSTEM, pinned=False)
+    record_went_live(production, Deployment.objects.get(pk=deployment.pk), by=SYSTEM, pinned=False)
     assert get_status(deployment) == "verification_failed"
 
 
@@ -225,10 +226,10 @@ def test_cause_form_withdraws_the_suspect(production, verified, ivo):
 
 
 def test_only_a_later_mark_overrides_a_cause(production, verified, ada, ivo):
-    lifecycle.mark_good(verified, by=ada, reason="Looks fine")
+    mark_good(verified, by=ada, reason="Looks fine")
     incidents.identify(declare(production, 5), by=ivo, suspect=verified)
     assert get_default(production) == "v1"
-    lifecycle.mark_good(verified, by=ada, reason="The flag that broke it is off")
+    mark_good(verified, by=ada, reason="The flag that broke it is off")
     assert get_default(production) == "v2"
 
 
@@ -257,7 +258,7 @@ def test_cause_of_a_merged_incident_counts_until_the_survivor_is_corrected(
 
 def test_merges_do_not_override_a_mark_that_followed_the_cause(production, verified, ivo):
     incident = incidents.identify(declare(production, 5), by=ivo, suspect=verified)
-    lifecycle.mark_good(verified, by=ivo, reason="The flag that broke it is off")
+    mark_good(verified, by=ivo, reason="The flag that broke it is off")
     for _ in range(2):
         incident = merging.merge(incident, declare(production, 4), by=ivo)
         assert (incident.suspect, get_default(production)) == (verified, "v2")

@@ -9,11 +9,11 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.targets.candidates import check_availability
+from apps.releases.targets.candidates import check_availability
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_sync import apply_host_report
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -94,7 +94,7 @@ def test_deployment_known_by_number_is_adopted_only_if_plausible(
 def test_number_of_a_lost_revision_can_be_registered_again(environment: Environment) -> None:
     old = observe(environment, build_revision("2", "1.1.0"))
     observe(environment, build_revision("1", "2.0.0", workload="new"))
-    registered = lifecycle.register_deployment(environment, by=SYSTEM, reference="2", version="2.1.0")
+    registered = register_deployment(environment, by=SYSTEM, reference="2", version="2.1.0")
     assert (registered != old, registered.version) == (True, "2.1.0")
 
 

@@ -12,7 +12,8 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
-from apps.deployments.overview import get_production_environments, summarize_environments
+from apps.releases.overview import get_production_environments, summarize_environments
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -92,7 +93,7 @@ def test_unknown_legacy_kind_counts_as_production(production: Environment, ada: 
 
 
 def test_stakeholder_sees_no_release_details(production: Environment, sam: Person) -> None:
-    lifecycle.register_deployment(production, by=SYSTEM, reference="dpl_secret", version="v7.7.7")
+    register_deployment(production, by=SYSTEM, reference="dpl_secret", version="v7.7.7")
     page, api = make_browser(sam), make_api_client(sam)
     bodies = [page.get(path).content.decode() for path in ("/services/", "/services/portal/")]
     bodies += [api.get(f"/api/v1{path}").content.decode() for path in ("/services", "/services/portal")]

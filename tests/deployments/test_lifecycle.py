@@ -9,6 +9,9 @@ from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Pin
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -144,7 +147,7 @@ def test_older_deployment_registered_later_does_not_go_live(production: Environm
 def test_new_deployment_does_not_go_live_while_production_is_pinned(production: Environment) -> None:
     good = DeploymentFactory(environment=production, hours_ago=48, version="v1")
     DeploymentFactory(environment=production, hours_ago=2, version="v2")
-    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
+    record_went_live(production, good, by=SYSTEM, pinned=True)
 
     fix = DeploymentFactory(environment=production, version="v3")
 
@@ -155,10 +158,10 @@ def test_new_deployment_does_not_go_live_while_production_is_pinned(production: 
 
 def test_rolling_forward_lifts_pin(production: Environment) -> None:
     good = DeploymentFactory(environment=production, hours_ago=48)
-    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
+    record_went_live(production, good, by=SYSTEM, pinned=True)
     fix = DeploymentFactory(environment=production)
 
-    lifecycle.record_went_live(production, fix, by=SYSTEM, pinned=False)
+    record_went_live(production, fix, by=SYSTEM, pinned=False)
 
     production.refresh_from_db()
     assert production.live == fix
@@ -168,9 +171,9 @@ def test_rolling_forward_lifts_pin(production: Environment) -> None:
 
 def test_second_rollback_moves_pin(production: Environment) -> None:
     older, newer = (DeploymentFactory(environment=production, hours_ago=hours) for hours in (48, 24))
-    lifecycle.record_went_live(production, newer, by=SYSTEM, pinned=True)
+    record_went_live(production, newer, by=SYSTEM, pinned=True)
 
-    lifecycle.record_went_live(production, older, by=SYSTEM, pinned=True)
+    record_went_live(production, older, by=SYSTEM, pinned=True)
 
     assert Pin.objects.get(lifted_at=None).deployment == older
 
@@ -179,7 +182,7 @@ def test_deployment_from_another_environment_cannot_go_live(production: Environm
     elsewhere = DeploymentFactory(environment=EnvironmentFactory(service=production.service, name="staging"))
 
     with pytest.raises(InvalidInputError):
-        lifecycle.record_went_live(production, elsewhere, by=SYSTEM, pinned=False)
+        record_went_live(production, elsewhere, by=SYSTEM, pinned=False)
 
 
 def test_duplicate_reference_is_rejected(production: Environment) -> None:
@@ -193,7 +196,7 @@ def test_duplicate_reference_is_rejected(production: Environment) -> None:
 
 def test_stakeholder_cannot_register_deployments(production: Environment, sam: Person) -> None:
     with pytest.raises(ForbiddenError, match="register deployments"):
-        lifecycle.register_deployment(production, by=sam, reference="dpl_1", version="v1")
+        register_deployment(production, by=sam, reference="dpl_1", version="v1")
 
 
 def test_deployment_stores_flags_migrations_and_env_changes(production: Environment) -> None:
@@ -237,8 +240,8 @@ def test_marking_deployment_good_or_bad_requires_permission_and_logs_reason(
 ) -> None:
     release = DeploymentFactory(environment=production, version="v1")
 
-    assert lifecycle.mark_good(release, by=ivo, reason="Four quiet days").good is True
-    assert lifecycle.mark_unfit(release, by=ivo, reason="Leaks tokens").good is False
+    assert mark_good(release, by=ivo, reason="Four quiet days").good is True
+    assert mark_unfit(release, by=ivo, reason="Leaks tokens").good is False
     assert Event.objects.filter(kind="deployment.marked_unfit").get().text.endswith("Leaks tokens")
     with pytest.raises(ForbiddenError):
-        lifecycle.mark_good(release, by=sam, reason="I like it")
+        mark_good(release, by=sam, reason="I like it")

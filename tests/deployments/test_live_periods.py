@@ -7,7 +7,8 @@ from django.db import connection
 from django.utils import timezone
 
 from apps.deployments.history_models import LivePeriod
-from apps.deployments.production.live_release import SOURCE_HOST, set_live
+from apps.deployments.live_sources import SOURCE_HOST
+from apps.releases.tracking.live_release import set_live
 from tests.deployments.factories import DeploymentFactory
 
 migration = import_module("apps.deployments.migrations.0018_verification")

@@ -10,16 +10,17 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.api.schemas import LiveRelease
+from apps.deployments.live_sources import SOURCE_RUN
 from apps.deployments.models import Environment
-from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_release import SOURCE_RUN, set_live
-from apps.deployments.production.live_sync import apply_host_report, is_report_unchanged
-from apps.deployments.targets import hosted_releases
 from apps.health.status import get_health
 from apps.incidents.environment_status import get_overall_health
 from apps.incidents.models import Incident
 from apps.providers.registry import get_provider
+from apps.releases.api.schemas import LiveRelease
+from apps.releases.targets import hosted_releases
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_release import set_live
+from apps.releases.tracking.live_sync import apply_host_report, is_report_unchanged
 from apps.timeline.models import Event
 from rollback_portal.sdk.runners import ComposeFeature
 from rollback_portal.sdk.shared import runner_jobs
@@ -53,7 +54,7 @@ def test_problem_is_shown_until_the_release_recovers(scenario: Scenario, monkeyp
         environment = apply_host_report(scenario.environment, build_report(monkeypatch, current, problem))
         assert LiveRelease.from_model(environment.live, environment).problem == problem
         for url in (
-            reverse("deployments:service", args=[environment.service.slug]),
+            reverse("releases:service", args=[environment.service.slug]),
             scenario.incident.get_absolute_url(),
         ):
             assert (PROBLEM in client.get(url).text) is bool(problem)

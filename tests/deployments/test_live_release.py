@@ -10,14 +10,14 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host as hosted
-from apps.deployments.production import host_polling
-from apps.deployments.production.live_status import get_live_status
-from apps.deployments.production.live_sync import apply_host_report, apply_url_report
-from apps.deployments.targets.candidates import list_targets
 from apps.providers.simulation import Simulators
+from apps.releases.targets.candidates import list_targets
+from apps.releases.tracking import host as hosted
+from apps.releases.tracking import host_polling
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.tracking.live_status import get_live_status
+from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
@@ -164,7 +164,7 @@ def test_pinned_is_reported_only_if_host_blocks_new_releases(
     )
     # The portal recorded a rollback, but auto-promotion is still on: held, not pinned.
     simulators.run_action("vercel", "move", project=get_project_id(hosted_environment), deployment=old.reference)
-    lifecycle.record_went_live(hosted_environment, old, by=SYSTEM, pinned=True)
+    record_went_live(hosted_environment, old, by=SYSTEM, pinned=True)
     poll_host(hosted_environment)
     environment_json = make_api_client(ivo).get("/api/v1/services").json()["items"][0]["environments"][0]
     assert (environment_json["pinned"], environment_json["held"]["version"]) == (None, "old")

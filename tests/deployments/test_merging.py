@@ -9,14 +9,14 @@ from django.apps import apps
 from django.db import DatabaseError, connection, transaction
 from django.utils import timezone
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, LivePeriod, Release
-from apps.deployments.releases.linking import link_pending_deployments
-from apps.deployments.targets.eligibility import get_eligibility
-from apps.deployments.targets.identifiers import get_by_identifier
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging
 from apps.incidents.models import Incident
+from apps.releases.identity.linking import link_pending_deployments
+from apps.releases.marking import mark_good
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.targets.identifiers import get_by_identifier
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.deployments.support.default_target import fail_verification
 from tests.incidents.factories import IncidentFactory
@@ -113,7 +113,7 @@ def test_good_mark_of_a_duplicate_overrides_an_earlier_incident(environment, ivo
     hosted = store(environment, "dpl_1", "v1.0.0", 100, discovered=True)
     duplicate = store(environment, "v1.0.0", "v1.0.0", 99)
     incidents.identify(IncidentFactory(environment=environment), by=ivo, suspect=duplicate)
-    lifecycle.mark_good(duplicate, by=ivo, reason="The errors came from the CDN")
+    mark_good(duplicate, by=ivo, reason="The errors came from the CDN")
 
     migrate()
 
@@ -123,7 +123,7 @@ def test_good_mark_of_a_duplicate_overrides_an_earlier_incident(environment, ivo
 def test_failure_of_a_duplicate_overrides_an_earlier_good_mark(environment, ivo):
     hosted = store(environment, "dpl_1", "v1.0.0", 100, discovered=True)
     duplicate = store(environment, "v1.0.0", "v1.0.0", 99)
-    lifecycle.mark_good(hosted, by=ivo, reason="Looks fine")
+    mark_good(hosted, by=ivo, reason="Looks fine")
     fail_verification(duplicate)
 
     migrate()

@@ -10,7 +10,8 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
-from apps.deployments.overview import get_production_environments, summarize_environments
+from apps.releases.overview import get_production_environments, summarize_environments
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -136,7 +137,7 @@ def test_rollback_target_prefers_deployment_still_available_at_host(production: 
 def test_page_shows_production_is_pinned(production: Environment, commander: Client) -> None:
     old = DeploymentFactory(environment=production, version="v2.30.4", hours_ago=90, good=True)
     DeploymentFactory(environment=production, version="v2.31.0")
-    lifecycle.record_went_live(production, old, by=SYSTEM, pinned=True)
+    record_went_live(production, old, by=SYSTEM, pinned=True)
 
     page = get_text(commander.get("/services/portal/"))
     assert "Production was rolled back to v2.30.4" in page

@@ -17,11 +17,11 @@ from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import kill_switch, lifting
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling, live_release
-from apps.deployments.targets import probe as target_probe
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
 from apps.providers.simulation import Simulators
+from apps.releases.targets import probe as target_probe
+from apps.releases.tracking import host_polling, live_release
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory

@@ -8,12 +8,12 @@ import time_machine
 from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments import registration
 from apps.deployments.models import Deployment, Environment, LivePeriod
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.targets import identifiers
-from apps.deployments.targets.candidates import resolve_target
-from apps.deployments.views.service_page import get_traffic_split
+from apps.releases.targets import identifiers
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking import registration
+from apps.releases.tracking.live_sync import apply_host_report
+from apps.releases.views.service_page import get_traffic_split
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease

@@ -12,10 +12,11 @@ from apps.accounts.pickers.registry import get_picker
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import require_acceptance
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import deployment_import, lifecycle
+from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Service
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.library import get_definition
+from apps.releases.tracking import deployment_import
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.lookup import resolve_environment

@@ -9,8 +9,8 @@ from django.utils import timezone
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import lifecycle, reservations
-from apps.deployments.releases.windows import cancel_window, find_window, list_windows, plan_window
 from apps.deployments.schedule_models import Reservation
+from apps.deployments.windows import cancel_window, find_window, list_windows, plan_window
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser

@@ -10,10 +10,10 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_release import get_active_pin, record_went_live
-from apps.deployments.production.live_sync import apply_host_report, apply_url_report
-from apps.deployments.releases.redeployment import get_pin_block_reason
+from apps.releases.gate.redeployment import get_pin_block_reason
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_release import get_active_pin, record_went_live
+from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease, ProductionPin
@@ -242,7 +242,7 @@ def test_hold_names_the_release_that_it_keeps_live(host, ada, is_switch_pending,
 
     environment = make_api_client(ada).get("/api/v1/services/portal").json()["environments"][0]
     assert (environment["pinned"]["version"], environment["held"]["version"]) == (held_version, "v97.0")
-    page = make_browser(ada).get(reverse("deployments:service", args=["portal"]))
+    page = make_browser(ada).get(reverse("releases:service", args=["portal"]))
     assert f"{held_version} stays live" in page.text
 
 
@@ -252,6 +252,4 @@ def test_hold_without_a_rollback_is_not_described_as_one(host, ada):
     assert "was pinned to v97.0" in get_pin_block_reason(host.environment, "v98.0")
     browser = make_browser(ada)
     assert "Pinned to v97.0" in browser.get(reverse("freezes:list")).text
-    assert (
-        "was pinned to v97.0" in browser.get(reverse("deployments:redeployments", args=["portal", "production"])).text
-    )
+    assert "was pinned to v97.0" in browser.get(reverse("releases:redeployments", args=["portal", "production"])).text

@@ -177,7 +177,7 @@ def test_api_marks_a_connection_as_separate_after_approval(shop, approver):
 def test_pages_let_a_team_of_one_mark_a_connection_as_separate(shop):
     browser = sign_in(shop.admin)
     url = reverse("deployments:mark_separate", args=[shop.connection.pk])
-    pages = [reverse("deployments:service", args=["shop"]), reverse("providers:connection", args=[shop.connection.pk])]
+    pages = [reverse("releases:service", args=["shop"]), reverse("providers:connection", args=[shop.connection.pk])]
     assert all(url in browser.get(page).content.decode() for page in pages)
     assert browser.post(url).url == pages[1]
     assert not reaches_production(shop.staging)

@@ -8,11 +8,12 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.deployments import overview
 from apps.deployments.models import Environment
-from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.targets.candidates import list_suspects, resolve_target
+from apps.incidents.suspects import list_suspects
+from apps.releases import overview
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_sync import apply_host_report
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 

@@ -9,15 +9,15 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle
+from apps.deployments.live_sources import SOURCE_HOST
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host as hosted
-from apps.deployments.production.live_release import SOURCE_HOST, set_live
-from apps.deployments.production.traffic import get_traffic_slots
-from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
-from apps.deployments.targets.probe import probe_due_environments, probe_targets
-from apps.deployments.targets.suspects import get_go_live, list_suspects
+from apps.incidents.suspects import get_go_live, list_suspects
 from apps.providers.simulation import Simulators
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
+from apps.releases.targets.probe import probe_due_environments, probe_targets
+from apps.releases.tracking import host as hosted
+from apps.releases.tracking.live_release import record_went_live, set_live
+from apps.releases.tracking.traffic import get_traffic_slots
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -227,7 +227,7 @@ def test_blue_and_green_are_shown_with_traffic_shares(
     old = DeploymentFactory(environment=hosted_environment, reference=host.live.reference, version="v-old", hours_ago=5)
     canary = next(reference for reference in host.deployments if reference != old.reference)
     DeploymentFactory(environment=hosted_environment, reference=canary, version="v-new")
-    lifecycle.record_went_live(hosted_environment, old, by=SYSTEM, pinned=False)
+    record_went_live(hosted_environment, old, by=SYSTEM, pinned=False)
     page = compact_html(make_browser(ivo).get("/services/portal/"))
     assert "Blue: <b>v-old</b> 100% of traffic" in page
     assert "Green: <b>v-new</b> 0% (standby)" in page
@@ -276,7 +276,7 @@ def test_stale_host_response_is_not_a_mismatch(hosted_environment: Environment, 
     release = DeploymentFactory(environment=hosted_environment, reference="dpl_other")
     probe_targets(hosted_environment)
 
-    lifecycle.record_went_live(hosted_environment, release, by=SYSTEM, pinned=True)
+    record_went_live(hosted_environment, release, by=SYSTEM, pinned=True)
 
     assert "Could not confirm the live release" not in make_browser(ivo).get("/services/portal/").content.decode()
 
@@ -324,8 +324,8 @@ def test_release_that_was_rolled_back_and_redeployed_is_still_top_suspect(produc
     started_at = timezone.now() - timedelta(minutes=50)
     good = DeploymentFactory(environment=production, version="v1", hours_ago=9)
     bad = DeploymentFactory(environment=production, version="v2", deployed_at=started_at - timedelta(minutes=4))
-    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
-    lifecycle.record_went_live(production, bad, by=SYSTEM, pinned=False)
+    record_went_live(production, good, by=SYSTEM, pinned=True)
+    record_went_live(production, bad, by=SYSTEM, pinned=False)
 
     assert [candidate.deployment.version for candidate in list_suspects(production, started_at)] == ["v2", "v1"]
 
@@ -339,7 +339,7 @@ def test_latest_release_is_a_suspect_regardless_of_age(production: Environment) 
 def test_rollback_target_is_listed_as_live_after_rollback(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=9, good=True)
     DeploymentFactory(environment=production)
-    lifecycle.record_went_live(production, old, by=SYSTEM, pinned=True)
+    record_went_live(production, old, by=SYSTEM, pinned=True)
     production.refresh_from_db()
 
     assert [candidate.rejection_reason for candidate in list_targets(production) if candidate.is_live] == [

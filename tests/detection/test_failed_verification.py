@@ -13,16 +13,16 @@ from apps.communications.models import Notification
 from apps.communications.notifications import failed_verifications as notifications
 from apps.communications.notifications import personal_messages
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.lifecycle import mark_good
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.registration import register_deployment
 from apps.detection import events as detection_events
 from apps.detection import one_click_rollback, pre_approvals, trigger_response, watch_polling, watches
-from apps.detection.failed_verifications import handle_failure
 from apps.detection.models import Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.releases.marking import mark_good
+from apps.releases.tracking.registration import register_deployment
+from apps.releases.verification.hooks import handle_failure
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -119,7 +119,7 @@ def test_click_declares_the_incident_and_proposes_once_even_during_a_freeze(calm
     add_person(calm_scenario.environment, "technical-lead")  # approves the default playbook
     deployment = fail(calm_scenario.bad)
     freeze(calm_scenario)
-    service_page = sign_in(calm_scenario.rae).get(reverse("deployments:service", args=["portal"]))
+    service_page = sign_in(calm_scenario.rae).get(reverse("releases:service", args=["portal"]))
     assert f"Roll back from {deployment.version}</a>" in service_page.text
 
     responses = [click(calm_scenario.rae, deployment) for _ in range(2)]
@@ -266,12 +266,12 @@ def test_unverified_target_is_never_used_automatically(calm_scenario, watch):
     assert Event.objects.filter(kind=detection_events.PROPOSAL_FAILED.name).count() == 1
 
 
-@pytest.mark.parametrize("route", ["incidents:home", "deployments:services", "deployments:service_poll"])
+@pytest.mark.parametrize("route", ["incidents:home", "releases:services", "releases:service_poll"])
 def test_page_links_to_a_live_failure_until_it_is_overridden(environment, route):
     deployment = DeploymentFactory(environment=environment)
     admin = add_person(environment, "admin")
     browser = sign_in(admin)
-    url = reverse(route, args=[environment.service.slug] if route == "deployments:service_poll" else [])
+    url = reverse(route, args=[environment.service.slug] if route == "releases:service_poll" else [])
     failure_url = reverse("detection:failed_verification", args=[deployment.pk])
     assert failure_url not in browser.get(url).text
 

@@ -11,14 +11,14 @@ from django.utils.html import escape
 from apps.accounts.models import Role
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
-from apps.deployments.production.merging import merge_deployments
-from apps.deployments.targets.eligibility import get_eligibility
 from apps.detection import conflict_of_interest, events, one_click_rollback
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging, scope
 from apps.incidents.models import Incident
 from apps.providers.connections import lifecycle as connections
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
@@ -38,7 +38,7 @@ def failed_release(db):
 
 
 def get_service_page(person, deployment):
-    return sign_in(person).get(reverse("deployments:service", args=[deployment.service.slug]))
+    return sign_in(person).get(reverse("releases:service", args=[deployment.service.slug]))
 
 
 def get_failure_page(person, deployment_id):

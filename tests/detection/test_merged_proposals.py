@@ -3,9 +3,9 @@
 import pytest
 from django.db import DatabaseError, IntegrityError, transaction
 
-from apps.deployments.production.merging import merge_deployments
 from apps.detection import watches
 from apps.detection.models import Proposal
+from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle, proposals
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import pre_approve

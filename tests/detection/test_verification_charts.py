@@ -7,8 +7,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from apps.deployments.models import Deployment
-from apps.detection.verification.charts import load_charts
 from apps.health.models import ReleaseObservation, VerificationSample
+from apps.releases.verification.charts import load_charts
 from tests.deployments.conftest import ada, make_browser, mavericks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.html import compact_html

@@ -7,14 +7,17 @@ from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments import events, lifecycle
+from apps.deployments import events
+from apps.deployments.live_sources import SOURCE_HOST
+from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import SOURCE_HOST, lock_environment, set_live
-from apps.deployments.production.merging import merge_deployments
-from apps.deployments.production.reverification import verify_again
-from apps.deployments.targets.candidates import list_targets, resolve_target, select_for_proposal
-from apps.deployments.targets.eligibility import get_eligibility
 from apps.detection import conflict_of_interest
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.targets.candidates import list_targets, resolve_target, select_for_proposal
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.live_release import set_live
+from apps.releases.tracking.merging import merge_deployments
+from apps.releases.verification.reverification import verify_again
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
@@ -89,10 +92,10 @@ def test_request_is_refused_without_permission_or_a_live_deployment(environment,
 
 def test_service_page_offers_another_attempt(environment, engineer):
     live = set_verified(DeploymentFactory(environment=environment))
-    url = reverse("deployments:verify_deployment", args=[environment.service.slug, environment.name, live.pk])
+    url = reverse("releases:verify_deployment", args=[environment.service.slug, environment.name, live.pk])
     browser = sign_in(engineer)
 
-    assert url in browser.get(reverse("deployments:service", args=[environment.service.slug])).text
+    assert url in browser.get(reverse("releases:service", args=[environment.service.slug])).text
     assert url not in browser.post(url, follow=True).text
     assert Deployment.objects.get().verification.state == "pending"
 
@@ -165,7 +168,7 @@ def test_adverse_evidence_excludes_a_target_until_a_user_marks_it_as_good(enviro
     assert resolve_target(environment, None).version == "v1"
     assert select_for_proposal([row for row in list_targets(environment) if row.deployment == doubtful]) is None
 
-    lifecycle.mark_good(doubtful, by=engineer, reason="The database was down")
+    mark_good(doubtful, by=engineer, reason="The database was down")
     assert resolve_target(environment, None) == doubtful
 
 
@@ -181,14 +184,14 @@ def test_merge_keeps_the_evidence_of_the_row_that_was_live_last(environment):
 def test_pass_shows_its_coverage_until_the_release_is_found_to_be_bad(environment, engineer):
     live = set_verified(DeploymentFactory(environment=environment))
     browser = sign_in(engineer)
-    paths = ["/", "/services/", reverse("deployments:service", args=[environment.service.slug])]
+    paths = ["/", "/services/", reverse("releases:service", args=[environment.service.slug])]
     response = make_api_client(engineer).get(f"/api/v1/deployments/{live.pk}").json()
     assert response["verification"]["coverage"] == "home page only"
     assert "home page only" in response["target_status"]["reason"]
     for path in paths:
         assert "Verified: home page only" in browser.get(path).text, path
 
-    lifecycle.mark_unfit(live, by=engineer, reason="Loses orders")
+    mark_unfit(live, by=engineer, reason="Loses orders")
     for path in paths:
         page = browser.get(path).text
         assert "Passed earlier" in page, path

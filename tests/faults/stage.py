@@ -17,6 +17,7 @@ from apps.deployments import lifecycle
 from apps.incidents import lifecycle as incidents
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as providers
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.faults.playbooks import CONNECTIONS
 
@@ -92,7 +93,7 @@ def _create_slot(organisation: Organisation, commander: Person, slot: dict[str, 
         connections=connections,
     )
     for number, version in enumerate(slot["versions"]):
-        lifecycle.register_deployment(
+        register_deployment(
             environment,
             by=SYSTEM,
             reference=f"dpl_{slot['name']}{number}",

@@ -9,10 +9,10 @@ from django.utils import timezone
 
 from apps.deployments.image_models import RegistryImage
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host
-from apps.deployments.targets.image_checks import check_due_images
-from apps.deployments.targets.probe import probe_targets
 from apps.playbooks.shipped import publish_applicable
+from apps.releases.targets.image_checks import check_due_images
+from apps.releases.targets.probe import probe_targets
+from apps.releases.tracking import host
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.release_model.hosts.kubernetes import ApiHandler, FakeCluster

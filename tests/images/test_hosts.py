@@ -7,9 +7,6 @@ from datetime import timedelta
 import pytest
 
 from apps.deployments.image_models import ImageReport, ImageState
-from apps.deployments.targets.image_checks import check_due_images, check_environment
-from apps.deployments.targets.image_lookup import ImageLookup
-from apps.deployments.targets.probe import probe_targets
 from apps.providers.adapters.aws_ecs import releases as ecs_releases
 from apps.providers.adapters.cloud_run.revisions import build_release
 from apps.providers.adapters.kubernetes.groups import releases as group_releases
@@ -19,6 +16,9 @@ from apps.providers.adapters.kubernetes.workloads.resources import HELM, Workloa
 from apps.providers.connections.credentials import load_config
 from apps.providers.registry import get_provider
 from apps.providers.simulation.hosts import GOOD_VERSION
+from apps.releases.targets.image_checks import check_due_images, check_environment
+from apps.releases.targets.image_lookup import ImageLookup
+from apps.releases.targets.probe import probe_targets
 from rollback_portal.sdk import ContainerImage, HostedDeployment
 from rollback_portal.sdk.image_names import parse_image
 from tests.accounts.conftest import sign_in

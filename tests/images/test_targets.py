@@ -8,15 +8,15 @@ from django.utils import timezone
 
 from apps.deployments.image_models import RegistryImage
 from apps.deployments.models import Deployment
-from apps.deployments.targets import image_checks
-from apps.deployments.targets.candidates import resolve_target
-from apps.deployments.targets.image_checks import check_due_images, get_due_deployments
-from apps.deployments.targets.image_lookup import ImageLookup
-from apps.deployments.targets.probe import probe_targets
 from apps.providers.models import Connection, Runner
 from apps.readiness.checking import run_check
 from apps.readiness.evaluation import evaluate
 from apps.readiness.models import EnvironmentReadiness
+from apps.releases.targets import image_checks
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.targets.image_checks import check_due_images, get_due_deployments
+from apps.releases.targets.image_lookup import ImageLookup
+from apps.releases.targets.probe import probe_targets
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.capabilities.images import RateLimitedError
 from rollback_portal.sdk.image_names import parse_image

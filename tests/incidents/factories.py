@@ -18,6 +18,7 @@ from apps.health.error_rate import MAX_WINDOW
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 
@@ -35,7 +36,7 @@ def create_live_deployment(environment: Environment, version: str, minutes_ago: 
     """Register a deployment that went live `minutes_ago` minutes ago."""
     deployed_at = timezone.now() - timedelta(minutes=minutes_ago)
     reference = fields.pop("reference", f"dpl_{version}")
-    return deployments.register_deployment(
+    return register_deployment(
         environment, by=SYSTEM, reference=reference, version=version, deployed_at=deployed_at, **fields
     )
 

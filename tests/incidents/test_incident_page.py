@@ -13,10 +13,10 @@ from django.utils import timezone
 from apps.communications.updates import message_templates
 from apps.communications.updates.message_templates import MessageTemplate
 from apps.dashboard.situation import Situation
-from apps.deployments.production.discovery import get_or_create_release
-from apps.deployments.production.live_sync import apply_url_report
 from apps.health.models import ProbeRound
 from apps.incidents.models import Attachment, Incident, Note
+from apps.releases.tracking.discovery import get_or_create_release
+from apps.releases.tracking.live_sync import apply_url_report
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 
 HTMX_HEADERS = {"HX-Request": "true"}

@@ -11,11 +11,11 @@ from django.utils import timezone
 from apps.accounts.lifecycle import change_contact
 from apps.accounts.models import Holiday
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle as deployments
-from apps.deployments.releases import redeployment
 from apps.incidents import terms
 from apps.incidents.models import Incident
 from apps.readiness import deploy_gate
+from apps.releases.gate import redeployment
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
@@ -99,7 +99,7 @@ def test_timestamps_need_a_zone_and_cannot_be_in_the_future(api_client_for, brow
 def test_versions_match_without_v_prefix(environment):
     good, bad = (DeploymentFactory(environment=environment, version=version) for version in ("v2.30.4", "v2.31.0"))
     # Pinned to the good release: only that version may be deployed.
-    deployments.record_went_live(environment, good, by=SYSTEM, pinned=True)
+    record_went_live(environment, good, by=SYSTEM, pinned=True)
     assert redeployment.get_pin_block_reason(environment, "2.30.4") == ""
     assert redeployment.get_pin_block_reason(environment, "2.31.0")
     # Unpinned: the bad release is still recognised as rolled back.

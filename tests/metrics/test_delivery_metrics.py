@@ -10,11 +10,11 @@ import pytest
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import mark_rolled_back
 from apps.detection.models import IncidentDetection
 from apps.incidents.models import Incident
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.selection import Selection
+from apps.releases.tracking.live_release import mark_rolled_back
 from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from apps.deployments import lifecycle as deployments
-from apps.deployments.production import host_polling
-from apps.deployments.targets import hosted_releases
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
+from apps.releases.targets import hosted_releases
+from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from tests.conventions.sources import read_document
 from tests.providers.support.example_plugin import EXAMPLE, installed_example

@@ -12,11 +12,11 @@ from apps.approvals import single_operator
 from apps.approvals.models import Rule
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.deployments.releases import marking
 from apps.playbooks.models import Playbook
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.providers.runners import lifecycle as runners
+from apps.releases import marking
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory

@@ -8,11 +8,11 @@ from django.utils import timezone
 
 from apps.approvals.models import Rule
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host
 from apps.incidents.models import Incident
 from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
 from apps.readiness.results import CheckName
+from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

@@ -7,12 +7,12 @@ from django.utils import timezone
 
 from apps.databases import reading
 from apps.deployments.models import Environment
-from apps.deployments.production.host_polling import poll_now
-from apps.deployments.production.merging import merge_deployments
 from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
 from apps.readiness.models import EnvironmentReadiness
+from apps.releases.tracking.host_polling import poll_now
+from apps.releases.tracking.merging import merge_deployments
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.databases.conftest import (

@@ -12,8 +12,8 @@ from apps.approvals.requests.votes import list_statements
 from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.targets.candidates import resolve_target
 from apps.playbooks import lifecycle as playbooks
+from apps.releases.targets.candidates import resolve_target
 from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.models import Rollback

@@ -6,10 +6,10 @@ from datetime import timedelta
 
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment, Pin
-from apps.deployments.production.live_history import has_same_artefact
-from apps.deployments.targets.candidates import resolve_target
 from apps.drills.models import Drill
 from apps.drills.unattended import results, starting
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.live_history import has_same_artefact
 from apps.rollbacks.engine import worker
 from tests.release_model import team as team_module
 from tests.release_model.portal import MAX_RUN_TICKS, Portal

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
-from apps.deployments.production.live_release import record_went_live
 from apps.providers.simulation import Simulators
+from apps.releases.tracking import host_polling
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.simulators import send_request
 
@@ -165,7 +165,7 @@ def roll_back_and_build_fix(outside: Simulators, environment: Environment) -> No
     """Roll back to v2.30.4, then build and register the fix, v2.31.1, without promoting it."""
     roll_back_and_pin(outside, environment)
     build = outside.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
-    lifecycle.register_deployment(environment, by=SYSTEM, reference=build["deployment"], version="v2.31.1", good=True)
+    register_deployment(environment, by=SYSTEM, reference=build["deployment"], version="v2.31.1", good=True)
     environment.refresh_from_db()
 
 

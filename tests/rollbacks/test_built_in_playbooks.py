@@ -29,8 +29,6 @@ from apps.demo import practice_environment, seed
 from apps.demo.teams import TEAMS
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
-from apps.deployments.targets.candidates import resolve_target
 from apps.drills import lifecycle as drills
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
@@ -38,6 +36,8 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import load_built_in
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as run_lifecycle
 from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop

@@ -9,12 +9,12 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
-from apps.deployments.production.live_release import mark_rolled_back
-from apps.deployments.releases.marking import mark_good, mark_unfit
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging, scope, scope_changes
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.tracking.live_release import mark_rolled_back
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.groups.proposals import MemberRequest
 from tests.deployments.conftest import make_browser

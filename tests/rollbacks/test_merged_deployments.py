@@ -5,11 +5,11 @@ import hashlib
 from django.db import transaction
 
 from apps.deployments.models import Deployment
-from apps.deployments.production.confirmation import confirm_deployments
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.production.merging import merge_deployments
-from apps.deployments.targets.identifiers import get_by_identifier
 from apps.incidents.models import Incident
+from apps.releases.targets.identifiers import get_by_identifier
+from apps.releases.tracking.confirmation import confirm_deployments
+from apps.releases.tracking.host import fetch_host_report
+from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain

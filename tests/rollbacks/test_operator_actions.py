@@ -194,11 +194,11 @@ def test_adoption_stores_reason_evidence_and_observed_state(
 
 
 def test_final_vote_through_approvals_api_rejects_stale_plan(scenario: Scenario) -> None:
-    from apps.deployments import lifecycle as deployments
+    from apps.releases.tracking.live_release import record_went_live
 
     rollback = scenario.propose(ONLY_HOSTING)
     approve(rollback.approval_request, scenario.ava)
-    deployments.record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
+    record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
     body = {"decision": "approve", "plan_hash": rollback.plan_hash}
     path = f"/api/v1/approvals/{rollback.approval_request_id}/votes"
     response = make_api_client(scenario.cleo).post(path, body, content_type="application/json")

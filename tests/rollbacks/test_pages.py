@@ -11,11 +11,11 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
 from apps.playbooks import upkeep
+from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
@@ -245,7 +245,7 @@ def test_vote_on_changed_plan_returns_409_with_diff(scenario: Scenario, pending_
 def test_vote_after_production_changed_returns_409_and_suggests_replan(
     scenario: Scenario, pending_rollback: Rollback
 ) -> None:
-    deployments.record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
+    record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
     response = submit_vote(sign_in(scenario.ava), pending_rollback)
     assert response.status_code == 409
     assert "The live release is now v2.30.4." in response.content.decode()

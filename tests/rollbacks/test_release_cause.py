@@ -12,10 +12,10 @@ from django.utils import timezone
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.deployments.models import Environment, EnvironmentConnection
-from apps.deployments.production import host, host_polling
-from apps.deployments.production.live_release import get_active_pin
-from apps.deployments.production.live_sync import apply_host_report, apply_url_report
 from apps.providers.runners.channel import DatabaseChannel
+from apps.releases.tracking import host, host_polling
+from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import release_cause
 from apps.rollbacks.interventions import requests

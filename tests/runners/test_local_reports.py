@@ -9,11 +9,8 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 
+from apps.deployments.live_sources import SOURCE_HOST
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.production.live_release import SOURCE_HOST, get_active_pin, mark_rolled_back, set_live
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.releases.verdicts import get_verdict
 from apps.incidents.corrections import correct
 from apps.incidents.lifecycle import declare
 from apps.incidents.scope_changes import ImpactChange, move, set_impacts
@@ -21,6 +18,10 @@ from apps.playbooks import library
 from apps.playbooks.models import Revision
 from apps.providers.models import Runner
 from apps.providers.runners import lifecycle
+from apps.releases.tracking.host import fetch_host_report
+from apps.releases.tracking.live_release import get_active_pin, mark_rolled_back, set_live
+from apps.releases.tracking.live_sync import apply_host_report
+from apps.releases.verdicts import get_verdict
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION

@@ -14,7 +14,7 @@ from apps.checks.url_checks import run_check
 from apps.deployments import lifecycle
 from apps.deployments.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
-from apps.health import http, sampling, served_version
+from apps.health import http, served_version
 from apps.health.models import SampleProblem
 from apps.health.status import get_health
 from apps.providers.connections import lifecycle as connections
@@ -23,6 +23,7 @@ from apps.providers.models import Connection, Runner, RunnerJob
 from apps.providers.runners import lifecycle as runners
 from apps.providers.runners.channel import DatabaseChannel
 from apps.readiness.evaluation import evaluate
+from apps.releases.verification import sampling
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.runner import probes

@@ -10,8 +10,8 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from apps.deployments.models import Environment
-from apps.deployments.targets.probe import probe_targets
 from apps.providers.models import Connection
+from apps.releases.targets.probe import probe_targets
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page

@@ -46,8 +46,8 @@ from apps.deployments import lifecycle as deployments
 from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases.windows import plan_window
 from apps.deployments.schedule_models import Reservation
+from apps.deployments.windows import plan_window
 from apps.detection import pre_approvals
 from apps.detection.models import Alert, AlertRule, IncidentDetection, Watch
 from apps.drills.models import Calendar, Drill

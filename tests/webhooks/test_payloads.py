@@ -6,12 +6,12 @@ from django.utils import timezone
 
 from apps.deployments import events as deployment_events
 from apps.deployments.archiving import archive_environment
-from apps.deployments.production.merging import merge_deployments
 from apps.deployments.renaming import rename_service
 from apps.drills import lifecycle as drills
 from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
 from apps.readiness import events as readiness_events
+from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle as rollbacks
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.webhooks.payloads import EVENT_NAMES

@@ -19,12 +19,12 @@ from apps.accounts.permissions import may_in_any_scope
 from apps.communications.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
-from apps.deployments.production import host_polling
-from apps.deployments.targets import candidates
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.models import Playbook
+from apps.releases.targets import candidates
+from apps.releases.tracking import host_polling
 from apps.rollbacks import proposals
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available

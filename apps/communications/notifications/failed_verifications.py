@@ -19,19 +19,19 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.detection.failed_verifications import VerificationFailure, filter_events
+from apps.detection.failed_verifications import filter_events, find_failure
 from apps.detection.one_click_rollback import may_roll_back
 
 
-def notify_of_failure(failure: VerificationFailure) -> int:
+def notify_of_failure(deployment: Deployment) -> int:
     """Notify people that a deployment failed its health verification, and return how many messages were queued.
 
     Recipients are the users on call and the deployment's authors, plus others if none of those could roll back.
     In production, the first user on call is also phoned, and their quiet hours are overridden.
     """
-    if dispatcher.is_muted():
+    failure = find_failure(deployment)
+    if failure is None or dispatcher.is_muted():
         return 0
-    deployment = failure.deployment
     environment = deployment.environment
     shifts = schedule.list_on_call(environment.organisation_id)
     on_call = _filter_authorised([shift.person for shift in shifts], environment)

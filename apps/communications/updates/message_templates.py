@@ -17,7 +17,7 @@ from apps.health.readings import get_readings
 from apps.health.status import format_percent
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import find_rollback_target, rank_suspects
+from apps.incidents.page.situation import rank_suspects
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import Definition
@@ -25,6 +25,7 @@ from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
+from apps.releases.targets.candidates import find_rollback_target
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.check_support import unknown_result

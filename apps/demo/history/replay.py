@@ -24,7 +24,6 @@ from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import replay_group, replay_rollback
 from apps.demo.history.verification import Outage, verify_release
-from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Environment
 from apps.deployments.verification import VerificationState
 from apps.drills import lifecycle as drills
@@ -36,6 +35,9 @@ from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from apps.releases.marking import mark_unfit
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Visibility
 
@@ -121,7 +123,7 @@ class HistoryReplay:
         hosted = self.hosted_deployments[environment.pk][release.version]
         _verify_restored_release(environment)  # a fix can replace it before the incident is resolved
         with backdated(timestamp):
-            deployment = deployments.register_deployment(
+            deployment = register_deployment(
                 environment,
                 by=SYSTEM,
                 reference=hosted["id"],
@@ -135,11 +137,11 @@ class HistoryReplay:
             )
             # After a rollback, production is pinned and a new deployment does not go live automatically.
             if not Environment.objects.filter(live=deployment).exists():
-                deployments.record_went_live(environment, deployment, by=SYSTEM, pinned=False)
+                record_went_live(environment, deployment, by=SYSTEM, pinned=False)
         verify_release(deployment, self._find_outage(release, timestamp))
         if release.version == data.KNOWN_BAD_VERSION:
             with backdated(timestamp + timedelta(days=1)):
-                deployments.mark_unfit(deployment, by=self.people[data.LEAD], reason=data.KNOWN_BAD_REASON)
+                mark_unfit(deployment, by=self.people[data.LEAD], reason=data.KNOWN_BAD_REASON)
 
     def _find_outage(self, release: data.PastRelease, released_at: datetime) -> Outage | None:
         """Return the impact of the incident that the release causes, if any."""

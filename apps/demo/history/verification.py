@@ -10,9 +10,9 @@ from random import Random
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
-from apps.detection.verification import observations
 from apps.health.definition import list_paths
 from apps.health.models import VerificationSample
+from apps.releases.verification import observations
 
 SAMPLE_INTERVAL = timedelta(minutes=1)
 BASELINE_SAMPLE_COUNT = 15

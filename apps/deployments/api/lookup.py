@@ -1,26 +1,16 @@
-"""Loads the services and environments that the API returns."""
+"""Finds the environment in an API path, and the page of a service."""
 
 from __future__ import annotations
 
-from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import F, OuterRef, Prefetch, Q, QuerySet
-from django.db.models.functions import JSONObject
+from django.conf import settings
+from django.urls import reverse
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.models import (
-    Dependency,
     Environment,
-    EnvironmentConnection,
     Service,
-    ServiceComponent,
-    prefetch_open_pins,
 )
-from apps.deployments.releases.still_running import annotate_rollback_origin
-
-# Large, and not needed for a live release.
-DEFERRED_DEPLOYMENT_FIELDS = ("summary", "flags", "migrations", "env_changes", "variables", "losses")
 
 
 def get_environment_or_404(request: Request, slug: str, name: str) -> Environment:
@@ -29,37 +19,5 @@ def get_environment_or_404(request: Request, slug: str, name: str) -> Environmen
     return rest_api.get_or_404(environments, request, service__slug__or_former=slug, name__or_former=name)
 
 
-def prefetch_service_details(
-    services: QuerySet[Service], visibility: Visibility = FULL_VISIBILITY, *, include_archived: bool = True
-) -> QuerySet[Service]:
-    """Prefetch the visible data that `ServiceResponse` needs, in a constant five queries."""
-    environments = _get_detailed_environments(visibility)
-    if not include_archived:
-        services = services.filter(archived_at=None)
-        environments = environments.filter(archived_at=None)
-
-    visible_services = filter_by_visibility(Service.objects.all(), visibility)
-    is_external_or_visible = Q(internal_service=None) | Q(internal_service__in=visible_services)
-    dependencies = Dependency.objects.filter(is_external_or_visible).select_related("internal_service")
-    return services.prefetch_related(
-        Prefetch("environments", environments, to_attr="known_environments"),
-        Prefetch("components", ServiceComponent.objects.filter(retired=False), to_attr="known_components"),
-        Prefetch("dependencies", dependencies, to_attr="known_dependencies"),
-    )
-
-
-def _get_detailed_environments(visibility: Visibility) -> QuerySet[Environment]:
-    """Return the visible environments by name, with the related data that the API response includes."""
-    connections = EnvironmentConnection.objects.filter(environment=OuterRef("pk")).order_by("role")
-    connections_json = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
-    visible_environments = filter_by_visibility(Environment.objects.all(), visibility)
-    deferred_fields = [f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS]
-    return (
-        annotate_rollback_origin(visible_environments)
-        .select_related("live", "freeze_switch")
-        # `source_name` names the environment, such as staging, in which a release must be verified first.
-        .annotate(connected=connections_json, source_name=F("requires_verification_in__name"))
-        .defer(*deferred_fields)
-        .prefetch_related(prefetch_open_pins())
-        .order_by("name")
-    )
+def get_service_url(service: Service) -> str:
+    return str(settings.BASE_URL + reverse("releases:service", args=[service.slug]))

@@ -2,8 +2,6 @@
 
 from django import template
 
-from apps.deployments.models import Environment, Pin
-from apps.deployments.production.live_release import get_held_deployment
 from apps.deployments.production.separation import find_shared_use
 from apps.providers.models import Connection
 
@@ -15,9 +13,3 @@ def shares_production_credential(connection: Connection) -> bool:
     """Return whether an ambient credential is all that the connection shares with production."""
     shared_use = find_shared_use(connection)
     return shared_use is not None and bool(shared_use.shared_credential)
-
-
-@register.filter
-def held_version(environment: Environment, pin: Pin) -> str:
-    """Return the version that the hosting provider keeps live while it blocks releases."""
-    return get_held_deployment(environment, pin).version

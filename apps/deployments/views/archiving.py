@@ -50,7 +50,7 @@ def archive(request: Request, slug: str, name: str = "") -> HttpResponse:
     service = environment.service if environment else get_service_or_404(request, slug)
     subject = environment or service
     if subject.archived_at:
-        return redirect("deployments:service", service.slug)
+        return redirect("releases:service", service.slug)
     if request.method == "GET":
         return _render_confirmation(request, service, environment)
     try:
@@ -63,7 +63,7 @@ def archive(request: Request, slug: str, name: str = "") -> HttpResponse:
     except ApplicationError as error:  # the confirmation page lists what blocks archiving
         return _render_confirmation(request, service, environment, status=error.status)
     messages.success(request, f"Archived {subject}.")
-    return redirect("deployments:service", service.slug)
+    return redirect("releases:service", service.slug)
 
 
 @require_POST
@@ -77,7 +77,7 @@ def restore(request: Request, slug: str, name: str = "") -> HttpResponse:
     else:
         archiving.restore_service(service, by=request.person)
     messages.success(request, f"Restored {environment or service}.")
-    return redirect("deployments:service", service.slug)
+    return redirect("releases:service", service.slug)
 
 
 def _render_confirmation(

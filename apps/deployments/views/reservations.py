@@ -16,10 +16,10 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
 from apps.core.local_times import show_dst_notes
 from apps.deployments import permissions, reservations
-from apps.deployments.releases.windows import cancel_window, list_windows, plan_window
 from apps.deployments.schedule_models import ReleaseWindow, Reservation
 from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
 from apps.deployments.views.reservation_forms import ReservationForm, WindowForm
+from apps.deployments.windows import cancel_window, list_windows, plan_window
 from apps.providers.views.forms import call_with_form_errors
 
 
@@ -34,7 +34,7 @@ def reserve_environment(request: Request, slug: str, name: str) -> HttpResponse:
     reservations.reserve(environment, by=request.person, **form.cleaned_data)
     messages.success(request, f"Reserved {environment}. Release the reservation when you are done.")
     show_dst_notes(request, form)
-    return redirect(reverse("deployments:service", args=[slug], fragment=name))
+    return redirect(reverse("releases:service", args=[slug], fragment=name))
 
 
 @require_POST
@@ -44,7 +44,7 @@ def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
     reservations.release(reservation, by=request.person)
     messages.success(request, f"Released the reservation on {reservation.environment}.")
     environment = reservation.environment
-    return redirect(reverse("deployments:service", args=[environment.service.slug], fragment=environment.name))
+    return redirect(reverse("releases:service", args=[environment.service.slug], fragment=environment.name))
 
 
 @require_POST
@@ -54,7 +54,7 @@ def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
     reason = ReasonForm(request.POST).get_reason()
     reservation = reservations.request_from_holder(environment, by=request.person, reason=reason)
     messages.success(request, f"Request sent to {reservation.person.name} by chat and email.")
-    return redirect(reverse("deployments:service", args=[slug], fragment=name))
+    return redirect(reverse("releases:service", args=[slug], fragment=name))
 
 
 @require_http_methods(["GET", "POST"])

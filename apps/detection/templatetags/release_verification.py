@@ -10,10 +10,10 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
-from apps.deployments.views.service_page import HistoryRow
-from apps.detection.verification.charts import Chart, load_charts
-from apps.detection.verification.connection_errors import load_connection_errors
 from apps.health.models import VerificationSample
+from apps.releases.verification.charts import Chart, load_charts
+from apps.releases.verification.connection_errors import load_connection_errors
+from apps.releases.views.service_page import HistoryRow
 
 register = template.Library()
 

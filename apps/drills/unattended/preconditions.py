@@ -16,14 +16,14 @@ from apps.core.clock import database_now
 from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.deployments.production.account_usage import get_roles_reaching_production
-from apps.deployments.production.live_release import get_active_pin
 from apps.deployments.verification import VerificationState
 from apps.detection import pre_approvals
-from apps.detection.verification.interference import find_blocker
 from apps.drills.models import Drill, DrillSchedule
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.playbook import ActionStep, Definition, GateStep, HumanStep
 from apps.playbooks.library import get_definition
+from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.verification.interference import find_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.unattended_steps import DrillSteps

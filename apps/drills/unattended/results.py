@@ -14,8 +14,6 @@ from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.deployments.production.live_history import has_same_artefact
-from apps.deployments.production.live_release import get_active_pin
 from apps.detection import pre_approvals
 from apps.drills import events, lifecycle
 from apps.drills.models import Drill, Outcome
@@ -25,6 +23,8 @@ from apps.health import error_rate
 from apps.incidents import environment_status
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.library import get_definition
+from apps.releases.tracking.live_history import has_same_artefact
+from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.changes import get_changes, summarize
 from apps.rollbacks.interventions.unattended_drills import abandon_stopped_run

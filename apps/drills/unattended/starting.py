@@ -20,8 +20,6 @@ from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment
-from apps.deployments.production import host_polling
-from apps.deployments.targets import candidates
 from apps.deployments.verification import VerificationState
 from apps.detection import detections, pre_approvals
 from apps.drills import lifecycle
@@ -30,6 +28,8 @@ from apps.drills.states import DrillState
 from apps.drills.unattended import preconditions, results
 from apps.drills.unattended.schedules import MAX_START_DELAY, get_schedules
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.releases.targets import candidates
+from apps.releases.tracking import host_polling
 from apps.rollbacks import proposals
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE

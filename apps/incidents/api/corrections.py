@@ -9,8 +9,8 @@ from ninja import Field, Router
 from apps.accounts import rest_api
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
+from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment
-from apps.deployments.production.merging import resolve_deployment_id
 from apps.incidents import lifecycle, scope
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from apps.deployments.targets import candidates
-from apps.deployments.targets.candidates import Suspect, Target
-from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events
 from apps.incidents.environment_status import get_overall_health, list_statuses
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.incidents.suspects import Suspect, get_go_live, list_suspects
 from apps.timeline.models import Event
 
 
@@ -36,7 +34,7 @@ def get_recovered_at(incident: Incident) -> datetime | None:
 
 def rank_suspects(incident: Incident) -> list[Suspect]:
     """Return the suspected releases. One that a person named comes before those suspected only by timing."""
-    by_timing = candidates.list_suspects(incident.environment, incident.started_at)
+    by_timing = list_suspects(incident.environment, incident.started_at)
     named_release = incident.visible_suspect
     if named_release is None:
         return by_timing
@@ -47,12 +45,6 @@ def rank_suspects(incident: Incident) -> list[Suspect]:
         named_suspect = Suspect(named_release, get_go_live(named_release, incident.started_at), reason)
     other_suspects = [suspect for suspect in by_timing if suspect is not named_suspect]
     return [named_suspect, *other_suspects]
-
-
-def find_rollback_target(incident: Incident) -> Target | None:
-    """Return the target that a proposal would default to. One query; calls no provider."""
-    targets = candidates.list_targets(incident.environment, incident.started_at, query_host=False)
-    return candidates.select_for_proposal(targets)
 
 
 def format_error_rate(percent: float | None) -> str:

@@ -8,12 +8,12 @@ from django.urls import reverse
 
 from apps.deployments.image_models import ImageReport, ImageState
 from apps.deployments.models import Deployment
-from apps.deployments.targets import candidates
-from apps.deployments.targets.candidates import Target
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.releases.targets import candidates
+from apps.releases.targets.candidates import Target
 from rollback_portal.sdk.shared import ecr
 
 RESTORE_INSTRUCTION = "Push the image again, and change the registry's retention policy to keep deployed images."

@@ -8,15 +8,15 @@ from datetime import timedelta
 from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
-from apps.deployments.production.host import get_hosting_connection
-from apps.deployments.targets import candidates
-from apps.deployments.targets.candidates import Target
-from apps.deployments.targets.staleness import count_releases_behind
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.context import CheckContext
 from apps.readiness.links import get_dry_run_url
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.releases.targets import candidates
+from apps.releases.targets.candidates import Target
+from apps.releases.targets.staleness import count_releases_behind
+from apps.releases.tracking.host import get_hosting_connection
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
@@ -52,7 +52,7 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
     environment = context.environment
     has_no_earlier_release = all(target.is_live for target in targets)
     if has_no_earlier_release:
-        url = reverse("deployments:create_deployment", args=[environment.service.slug, environment.name])
+        url = reverse("releases:create_deployment", args=[environment.service.slug, environment.name])
         fix = Fix("Register an earlier deployment as known good, or deploy another release.", url)
     elif any(target.is_eligible_if_available and target.availability.is_image_missing for target in targets):
         fix = Fix(RESTORE_INSTRUCTION, context.service_url)

@@ -13,10 +13,10 @@ from django import template
 from apps.accounts.models import Person
 from apps.accounts.visibility import get_internal_visibility
 from apps.deployments.models import Environment
-from apps.deployments.views.service_page import EnvironmentPanel
 from apps.readiness import current, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckResult, ReadinessState
+from apps.releases.views.service_page import EnvironmentPanel
 
 T = TypeVar("T")
 

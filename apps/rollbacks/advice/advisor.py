@@ -18,7 +18,7 @@ from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Deployment
 from apps.health.readings import exceeds_threshold, get_readings
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import find_rollback_target, get_recovery_deadline, rank_suspects
+from apps.incidents.page.situation import get_recovery_deadline, rank_suspects
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
@@ -34,6 +34,7 @@ from apps.playbooks.matrix.matrix import (
     filter_by_service,
     has_error_rate_range,
 )
+from apps.releases.targets.candidates import find_rollback_target
 from apps.rollbacks import events
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
 from apps.rollbacks.planning.applicable_steps import (

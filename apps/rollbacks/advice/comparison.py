@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment
-from apps.deployments.targets.candidates import list_targets
+from apps.releases.targets.candidates import list_targets
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument

@@ -21,8 +21,6 @@ from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundEr
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import PRODUCTION_FIRST, build_environment_picker
-from apps.deployments.targets import candidates
-from apps.deployments.targets.eligibility import filter_eligible
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -33,6 +31,8 @@ from apps.playbooks.file_format.inputs import resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.releases.targets import candidates
+from apps.releases.targets.eligibility import filter_eligible
 from apps.rollbacks.advice import dry_run_issues
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.partial_plan import UnresolvedStep, build_partial_plan

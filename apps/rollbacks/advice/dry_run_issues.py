@@ -8,13 +8,13 @@ from enum import StrEnum
 
 from apps.accounts.models import Person
 from apps.deployments.models import Environment, Freeze
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.targets import candidates
 from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
 from apps.providers import permissions as provider_permissions
 from apps.providers.connections.checking import run_provider_check
 from apps.providers.models import Connection
+from apps.releases.targets import candidates
+from apps.releases.tracking.host import fetch_host_report
 from apps.rollbacks.advice.step_predictions import StepPrediction
 from apps.rollbacks.planning import runner_availability
 from apps.rollbacks.planning.approval_rules import get_approval_blockers

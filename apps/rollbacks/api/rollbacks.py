@@ -17,13 +17,13 @@ from apps.accounts.visibility import filter_by_visibility, get_internal_visibili
 from apps.approvals.ballot import Ballot
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.production import host_polling
 from apps.incidents import scope
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
+from apps.releases.tracking import host_polling
 from apps.rollbacks import commands, paused_runs, proposals
 from apps.rollbacks.api.log import RollbackLogRow, build_log_csv_response, get_log_queryset, serialize_log_row
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse, RollbackSummaryResponse

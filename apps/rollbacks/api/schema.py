@@ -20,7 +20,7 @@ from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExempt
 from apps.deployments.api.lookup import get_environment_or_404
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.targets.identifiers import get_by_identifier
+from apps.releases.targets.identifiers import get_by_identifier
 from apps.rollbacks.advice.schema_report import build_report
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.planning.plan_types import SchemaVerdictSpec

@@ -12,10 +12,10 @@ from django.db.models.functions import Lower, Now
 from apps.accounts.models import Organisation
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.deployments.targets.availability import IS_UNAVAILABLE
-from apps.deployments.targets.eligibility import filter_default_targets
 from apps.incidents.models import Incident
 from apps.providers.registry import list_providers
+from apps.releases.targets.availability import IS_UNAVAILABLE
+from apps.releases.targets.eligibility import filter_default_targets
 from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.states import ComparisonStatus
 from rollback_portal.sdk.capabilities.commits import SupportsCommitComparison

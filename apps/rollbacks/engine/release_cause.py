@@ -10,9 +10,9 @@ from django.db.models.functions import Least
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_history import has_same_artefact
-from apps.deployments.production.release_changes import ReleaseCause
 from apps.incidents.models import Incident
+from apps.releases.tracking.live_history import has_same_artefact
+from apps.releases.tracking.release_changes import ReleaseCause
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepState

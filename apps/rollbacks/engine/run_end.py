@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.deployments.lifecycle import lift_pin
 from apps.deployments.models import FreezeSwitch
-from apps.deployments.production.host import get_hosting_connection
+from apps.releases.tracking.host import get_hosting_connection
+from apps.releases.tracking.live_release import lift_pin
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.changes import describe_failure, get_changes, summarize

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.deployments import lifecycle
 from apps.deployments.events import WENT_LIVE
 from apps.deployments.models import Deployment
+from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -13,12 +13,12 @@ from apps.timeline.models import Event
 def record_target_live(run: Rollback) -> None:
     """Record once that the run's target is live. Call inside the fenced transaction."""
     if not _is_recorded(run):
-        lifecycle.record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+        record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
 
 
 def record_restored_release(run: Rollback, deployment: Deployment) -> None:
     """Record that a release is live again because the run undid its change. Call inside a transaction."""
-    lifecycle.record_went_live(run.environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
+    record_went_live(run.environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
 
 
 def _is_recorded(run: Rollback) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment
-from apps.health.served_version import check_serving
+from apps.releases.tracking.serving import check_serving
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release

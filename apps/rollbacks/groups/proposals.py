@@ -23,12 +23,12 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, Release
-from apps.deployments.production import host_polling
-from apps.deployments.releases.resolving import get_commit
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.releases.identity.resolving import get_commit
+from apps.releases.tracking import host_polling
 from apps.rollbacks import permissions, proposals
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events

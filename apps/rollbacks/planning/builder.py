@@ -17,13 +17,13 @@ from apps.accounts.models import Person
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
 from apps.approvals.rules.matching import Situation, get_environment_scopes
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases.verdicts import get_verdict
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
+from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import assign_step_approvers

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.targets.eligibility import TargetStatus
+from apps.releases.targets.eligibility import TargetStatus
 from apps.rollbacks.models import Plan
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE

@@ -12,12 +12,12 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.image_models import ImageState
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import get_release_visibility
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.production.live_status import get_live_status
-from apps.deployments.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
-from apps.deployments.targets import candidates
-from apps.deployments.targets.eligibility import VERDICT_STATUSES, get_eligibility
-from apps.deployments.targets.staleness import describe_staleness
+from apps.releases.targets import candidates
+from apps.releases.targets.eligibility import VERDICT_STATUSES, get_eligibility
+from apps.releases.targets.staleness import describe_staleness
+from apps.releases.tracking.host import fetch_host_report
+from apps.releases.tracking.live_status import get_live_status
+from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.stored_types import Finding
 

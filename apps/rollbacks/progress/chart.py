@@ -12,12 +12,12 @@ from django.utils import timezone
 
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
-from apps.deployments.targets.suspects import get_go_live
 from apps.health.readings import Point, Readings, exceeds_threshold, get_error_rate_series, get_readings
 from apps.health.source_changes import get_error_threshold_at
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
+from apps.incidents.suspects import get_go_live
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event

@@ -14,8 +14,8 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
+from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.merging import resolve_deployment_id
 from apps.rollbacks.commits.code_changes import CodeChanges, find_code_changes
 from apps.rollbacks.commits.queue import request_comparison
 from apps.rollbacks.permissions import may_propose

@@ -22,7 +22,7 @@ from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import read_submitted_vote
-from apps.deployments.production.live_status import list_crashing_processes
+from apps.deployments.live_sources import list_crashing_processes
 from apps.health.readings import Readings, get_readings
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve

@@ -16,9 +16,9 @@ from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.deployments.production import host_polling
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
+from apps.releases.tracking import host_polling
 from apps.rollbacks import proposals
 from apps.rollbacks.advice import reproposal
 from apps.rollbacks.advice.proposal_preview import ProposalPreview

@@ -15,14 +15,11 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.core.forms import clean_or_raise
 from apps.deployments import reservations
+from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Environment
 from apps.deployments.permissions import get_release_visibility
-from apps.deployments.production.merging import resolve_deployment_id
-from apps.deployments.releases.windows import find_window
 from apps.deployments.schedule_models import Reservation
-from apps.deployments.targets import candidates
-from apps.deployments.targets.eligibility import get_eligibility
-from apps.deployments.targets.identifiers import list_unstored_releases
+from apps.deployments.windows import find_window
 from apps.health.status import get_health
 from apps.incidents import scope
 from apps.incidents.models import Incident
@@ -31,6 +28,9 @@ from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
+from apps.releases.targets import candidates
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.targets.identifiers import list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import backup_choices

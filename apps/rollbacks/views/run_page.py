@@ -17,7 +17,7 @@ from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin
-from apps.deployments.releases.windows import find_window
+from apps.deployments.windows import find_window
 from apps.health.readings import Readings, exceeds_threshold
 from apps.incidents.labels import get_label
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline

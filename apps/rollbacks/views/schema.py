@@ -20,8 +20,8 @@ from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExempt
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.targets.identifiers import get_by_identifier
 from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
+from apps.releases.targets.identifiers import get_by_identifier
 from apps.rollbacks.advice.schema_report import SchemaReport, build_report
 from rollback_portal.sdk.capabilities.catalogue import get_object_name
 

@@ -15,12 +15,12 @@ from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.releases import still_running
-from apps.deployments.releases.still_running import RollbackOrigin
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
+from apps.releases import still_running
+from apps.releases.still_running import RollbackOrigin
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES

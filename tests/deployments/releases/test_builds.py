@@ -10,13 +10,14 @@ from django.db import connection
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Release
-from apps.deployments.releases import still_running
-from apps.deployments.releases.grouping import DeploymentIdentity, group_by_release
-from apps.deployments.releases.linking import link_pending_deployments
-from apps.deployments.releases.verdicts import build_has_verdict_filter, get_verdict
-from apps.deployments.targets.candidates import resolve_target
+from apps.releases import still_running
+from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
+from apps.releases.identity.linking import link_pending_deployments
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.live_release import record_went_live
+from apps.releases.verdicts import build_has_verdict_filter, get_verdict
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.support.builds import COMMIT, FIRST, OLD_COMMIT, SECOND, THIRD, deploy, deploy_old, roll_back
 from tests.deployments.support.redeploy import cast_vote, request_redeploy
@@ -90,8 +91,8 @@ def test_marking_one_build_as_good_keeps_the_verdict_of_the_other(eu, us, ivo, i
     target = deploy_old(eu) if is_code_rolled_back else deploy(eu, FIRST)
     bad = deploy(eu, SECOND)
     roll_back(bad, target)
-    lifecycle.mark_unfit(bad, by=ivo, reason="Crashes")
-    good = lifecycle.mark_good(deploy(us, FIRST), by=ivo, reason="Only the base image was at fault")
+    mark_unfit(bad, by=ivo, reason="Crashes")
+    good = mark_good(deploy(us, FIRST), by=ivo, reason="Only the base image was at fault")
     assert check_gate(us, FIRST) == ""
     assert get_verdict(good) is None
     assert "rolled back" in check_gate(us, SECOND)
@@ -103,12 +104,12 @@ def test_rebuild_cannot_be_exempted_from_a_production_verdict_in_staging(eu, sta
     old = deploy_old(eu)
     roll_back(deploy(eu, FIRST), old)
     with pytest.raises(ForbiddenError):
-        lifecycle.mark_good(deploy(staging, SECOND), by=ada, reason="Works here")
+        mark_good(deploy(staging, SECOND), by=ada, reason="Works here")
 
 
 def test_known_bad_mark_applies_to_its_build(eu, us, ivo):
     first = deploy(eu, FIRST)
-    lifecycle.mark_unfit(deploy(eu, SECOND), by=ivo, reason="Crashes")
+    mark_unfit(deploy(eu, SECOND), by=ivo, reason="Crashes")
     assert resolve_target(eu, None) == first
     assert check_gate(us, FIRST) == ""
     assert "Pass the image digest" in check_gate(us, "v1.1.0", COMMIT)
@@ -138,7 +139,7 @@ def test_approved_rebuild_is_exempt_once_it_is_live(eu, us, ivo, tess):
     roll_back(deploy(eu, FIRST), old)
     cast_vote(request_redeploy(eu, ivo, SECOND), tess)
     assert check_gate(eu, SECOND, COMMIT) == ""
-    lifecycle.record_went_live(eu, deploy(eu, SECOND), by=SYSTEM, pinned=False)
+    record_went_live(eu, deploy(eu, SECOND), by=SYSTEM, pinned=False)
     assert check_gate(us, SECOND) == ""
     assert "by RB-7" in check_gate(us, FIRST)
 

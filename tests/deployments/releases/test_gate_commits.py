@@ -6,10 +6,9 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import mark_rolled_back
 from apps.playbooks import library
+from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
@@ -31,7 +30,7 @@ def roll_back(environment: Environment, *, target: tuple[str, str], bad: tuple[s
     target_release = DeploymentFactory(environment=environment, version=target[0], commit=target[1])
     bad_release = DeploymentFactory(environment=environment, version=bad[0], commit=bad[1])
     mark_rolled_back(bad_release, target_release, by="RB-1")
-    lifecycle.record_went_live(environment, target_release, by=SYSTEM, pinned=True)
+    record_went_live(environment, target_release, by=SYSTEM, pinned=True)
 
 
 def passes(person: Person, version: str, commit: str = "") -> bool:
@@ -98,7 +97,7 @@ def test_approval_of_a_label_ends_when_the_label_is_reused(production: Environme
 
 def test_rolled_back_commit_stays_blocked_after_the_pin_is_lifted(production: Environment, ada: Person) -> None:
     roll_back(production, target=("main", GOOD), bad=("main", BAD))
-    lifecycle.record_went_live(production, Deployment.objects.get(commit=GOOD), by=SYSTEM, pinned=False)
+    record_went_live(production, Deployment.objects.get(commit=GOOD), by=SYSTEM, pinned=False)
     assert not passes(ada, BAD)
     assert not passes(ada, "v9", BAD)
     assert not passes(ada, "main")

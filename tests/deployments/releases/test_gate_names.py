@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from apps.deployments import lifecycle
+from apps.releases.marking import mark_unfit
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import DeploymentFactory
 from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
@@ -51,7 +51,7 @@ def test_gate_reports_the_rollback_as_well_as_the_pin(eu, ada, ivo, tess):
 
 def test_revision_number_names_a_deployment_only_in_its_own_environment(eu, us, ivo):
     bad = DeploymentFactory(environment=eu, reference="3", version="v1.1.0")
-    lifecycle.mark_unfit(bad, by=ivo, reason="Crashes")
+    mark_unfit(bad, by=ivo, reason="Crashes")
     assert "known bad" in check_gate(eu, "3")
     assert check_gate(us, "3") == ""
 

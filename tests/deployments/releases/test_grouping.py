@@ -17,11 +17,11 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, Release
-from apps.deployments.production.discovery import get_or_create_release
-from apps.deployments.releases.grouping import DeploymentIdentity, group_by_release
-from apps.deployments.releases.linking import link_pending_deployments
-from apps.deployments.releases.verdicts import get_release_verdicts
-from apps.deployments.targets.candidates import resolve_target
+from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
+from apps.releases.identity.linking import link_pending_deployments
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking.discovery import get_or_create_release
+from apps.releases.verdicts import get_release_verdicts
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 

@@ -11,10 +11,11 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.roles import changes
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.deployments.production import live_release
-from apps.deployments.releases.matrix import MAX_RECENT_RELEASES, build_matrix
+from apps.releases.marking import mark_unfit
+from apps.releases.matrix import MAX_RECENT_RELEASES, build_matrix
+from apps.releases.tracking import live_release
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser
@@ -33,7 +34,7 @@ def roll_back(environment: Environment, version: str) -> None:
     environment.refresh_from_db()
     target = environment.deployments.get(version=version)
     live_release.mark_rolled_back(environment.live, target, by="someone in Vercel")
-    lifecycle.record_went_live(environment, target, by=SYSTEM, pinned=False)
+    record_went_live(environment, target, by=SYSTEM, pinned=False)
 
 
 @pytest.fixture
@@ -61,7 +62,7 @@ def follow_offer(person: Person, environment: Environment) -> tuple[str, dict[st
 def test_matrix_has_a_state_for_each_release_and_environment(regions: Any, ivo: Person) -> None:
     eu, us = regions
     staging = EnvironmentFactory(service=eu.service, name="staging", kind="staging")
-    lifecycle.mark_unfit(deploy(staging, 3), by=ivo, reason="Crashes")
+    mark_unfit(deploy(staging, 3), by=ivo, reason="Crashes")
     deploy(staging, 4)
     Pin.objects.create(
         organisation=eu.organisation, environment=us, deployment=us.deployments.get(version="v2"), since=timezone.now()

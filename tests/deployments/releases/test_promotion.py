@@ -8,7 +8,8 @@ from django.urls import reverse
 
 from apps.deployments import archiving, lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.reverification import verify_again
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.verification.reverification import verify_again
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
@@ -65,11 +66,11 @@ def test_result_stands_while_the_release_is_verified_again(gated, staging, us, a
 
 def test_users_verdict_overrides_the_automatic_one(gated, staging, ada, ivo):
     deployment = observe(deploy(staging, FIRST), "failed")
-    lifecycle.mark_good(deployment, by=ivo, reason="The test database was down")
+    mark_good(deployment, by=ivo, reason="The test database was down")
     deploy_old(gated)
     assert get_state(ada, gated) == "verified"
     assert ask(ada, gated, "v1.1.0")["warnings"] == []
-    lifecycle.mark_unfit(observe(deployment, "verified"), by=ivo, reason="Corrupts invoices")
+    mark_unfit(observe(deployment, "verified"), by=ivo, reason="Corrupts invoices")
     assert get_state(ada, gated) == "failed"
 
 

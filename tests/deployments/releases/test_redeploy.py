@@ -14,6 +14,7 @@ from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.readiness import deploy_gate
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -33,7 +34,7 @@ def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
 def pinned(production: Environment) -> Environment:
     """Production, rolled back to v1."""
     good = DeploymentFactory(environment=production, version="v1")
-    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
+    record_went_live(production, good, by=SYSTEM, pinned=True)
     production.refresh_from_db()
     return production
 
@@ -103,13 +104,13 @@ def test_duplicate_request_for_version_is_rejected(pinned: Environment, ivo: Per
 def test_later_rollback_requires_new_approval(pinned: Environment, ivo: Person, tess: Person) -> None:
     cast_vote(request_redeploy(pinned, ivo), tess)
     deployment = DeploymentFactory(environment=pinned, version="v2")
-    lifecycle.record_went_live(pinned, deployment, by=SYSTEM, pinned=True)
+    record_went_live(pinned, deployment, by=SYSTEM, pinned=True)
     assert not gate_passes(pinned)
 
 
 def test_rolling_forward_opens_gate(pinned: Environment, ivo: Person, tess: Person) -> None:
     fixed = DeploymentFactory(environment=pinned, version="v3")
-    lifecycle.record_went_live(pinned, fixed, by=SYSTEM, pinned=False)
+    record_went_live(pinned, fixed, by=SYSTEM, pinned=False)
     assert gate_passes(pinned)
     with raises_code("not_pinned"):
         request_redeploy(pinned, ivo)

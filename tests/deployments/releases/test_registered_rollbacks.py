@@ -2,10 +2,10 @@
 
 import pytest
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import mark_rolled_back, record_went_live
-from apps.deployments.production.merging import merge_deployments
+from apps.releases.marking import mark_unfit
+from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
+from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -164,7 +164,7 @@ def test_known_bad_reason_survives_a_merge(hosting, ivo):
     hosting.deploy("v1.0")
     survivor = hosting.poll()
     duplicate = hosting.register("v2.0")
-    lifecycle.mark_unfit(duplicate, by=ivo, reason="It leaks memory")
+    mark_unfit(duplicate, by=ivo, reason="It leaks memory")
 
     assert merge_deployments(survivor, duplicate)
 

@@ -7,8 +7,8 @@ import random
 import pytest
 
 from apps.deployments.models import Deployment
-from apps.deployments.releases.names import parse_name
-from apps.deployments.releases.resolving import find_deployments, resolve
+from apps.releases.identity.names import parse_name
+from apps.releases.identity.resolving import find_deployments, resolve
 from tests.deployments.factories import DeploymentFactory
 from tests.deployments.support.release_names import NUMBERS, generate_builds
 

@@ -6,11 +6,11 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.overview import get_production_environments, summarize_environments
-from apps.deployments.production.live_release import mark_rolled_back
-from apps.deployments.targets.candidates import list_targets, resolve_target
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.overview import get_production_environments, summarize_environments
+from apps.releases.targets.candidates import list_targets, resolve_target
+from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -45,7 +45,7 @@ def roll_back(environment: Environment, *versions: str, for_incident: bool = Tru
     """Deploy the versions, roll back from the last to the first, and return the last."""
     target, *_, bad = deploy(environment, *(versions or ("v1.1.0", "v1.2.0")))
     mark_rolled_back(bad, target, by="RB-7 because of INC-3", for_incident=for_incident)
-    lifecycle.record_went_live(environment, target, by=SYSTEM, pinned=True)
+    record_went_live(environment, target, by=SYSTEM, pinned=True)
     environment.refresh_from_db()
     return bad
 
@@ -60,7 +60,7 @@ def test_rolled_back_release_is_blocked_elsewhere_under_every_name(eu: Environme
 
 
 def test_known_bad_release_is_blocked_everywhere(eu: Environment, staging: Environment, ivo: Person) -> None:
-    lifecycle.mark_unfit(deploy(staging, "v1.2.0")[0], by=ivo, reason="Corrupts invoices")
+    mark_unfit(deploy(staging, "v1.2.0")[0], by=ivo, reason="Corrupts invoices")
     assert "marked as known bad (“Corrupts invoices”)" in check_gate(staging)
     assert "marked as known bad in staging" in check_gate(eu, "main", BAD)
     deploy(eu, "v1.2.0")
@@ -85,7 +85,7 @@ def test_target_stays_usable_for_the_next_environment(eu: Environment, us: Envir
 def test_configuration_only_rollback_is_no_verdict(eu: Environment, us: Environment) -> None:
     roll_back(eu, "v1.2.0", "v1.2.0")
     assert check_gate(us) == ""
-    lifecycle.record_went_live(eu, eu.live, by=SYSTEM, pinned=False)
+    record_went_live(eu, eu.live, by=SYSTEM, pinned=False)
     assert check_gate(eu) == ""
 
 
@@ -119,8 +119,8 @@ def test_staging_rollback_blocks_only_unreleased_code_after_a_real_incident(
 
 def test_marking_good_in_production_clears_every_verdict(eu: Environment, us: Environment, ivo: Person) -> None:
     (in_us,) = deploy(us, "v1.2.0")
-    lifecycle.mark_unfit(roll_back(eu), by=ivo, reason="Slow")
-    lifecycle.mark_good(in_us, by=ivo, reason="It was the cache")
+    mark_unfit(roll_back(eu), by=ivo, reason="Slow")
+    mark_good(in_us, by=ivo, reason="It was the cache")
     assert check_gate(us) == ""
     assert check_gate(eu), "the pinned environment still requires an approved redeployment"
 
@@ -132,8 +132,8 @@ def test_production_verdict_cannot_be_cleared_from_outside(
     roll_back(eu)
     for deployment, person, location in ((in_staging, ada, "eu"), (in_us, create_scoped_user(us), "another")):
         with pytest.raises(ForbiddenError, match=f"rolled back in {location}"):
-            lifecycle.mark_good(deployment, by=person, reason="Works here")
-    lifecycle.record_went_live(us, in_us, by=SYSTEM, pinned=False)
+            mark_good(deployment, by=person, reason="Works here")
+    record_went_live(us, in_us, by=SYSTEM, pinned=False)
     assert check_gate(us)
 
 
@@ -161,7 +161,7 @@ def test_new_deployment_clears_the_verdict_only_if_approved(
     roll_back(eu)
     if is_approved:
         cast_vote(request_redeploy(eu, ivo, "v1.2.0"), tess)
-    lifecycle.record_went_live(eu, deploy(eu, "v1.2.0")[0], by=SYSTEM, pinned=False)
+    record_went_live(eu, deploy(eu, "v1.2.0")[0], by=SYSTEM, pinned=False)
     assert (check_gate(us) == "") is is_approved
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from apps.deployments import lifecycle
-from apps.deployments.production.live_release import mark_rolled_back
+from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory
 
@@ -25,4 +24,4 @@ def deploy_old(environment):
 
 def roll_back(bad, target):
     mark_rolled_back(bad, target, by="RB-7 because of INC-3", for_incident=True)
-    lifecycle.record_went_live(target.environment, target, by=SYSTEM, pinned=True)
+    record_went_live(target.environment, target, by=SYSTEM, pinned=True)

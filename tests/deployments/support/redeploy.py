@@ -7,7 +7,7 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments.models import Environment
-from apps.deployments.releases import redeployment
+from apps.releases.gate import redeployment
 
 CAUSE = {"root_cause": "The signing key was read twice.", "evidence": "Fixed in 4be1; tests 812 to 815 added."}
 

@@ -7,11 +7,10 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments import registration
-from apps.deployments.production import host
-from apps.deployments.production.host import HostReport
-from apps.deployments.production.live_sync import apply_host_report
-from apps.deployments.targets import identifiers
+from apps.releases.targets import identifiers
+from apps.releases.tracking import host, registration
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_sync import apply_host_report
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -5,7 +5,7 @@ from django.db import transaction
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.deployments import events
 from apps.deployments.models import Deployment
-from apps.detection.failed_verifications import handle_failure
+from apps.releases.verification.hooks import handle_failure
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.accounts.factories import PersonFactory
 

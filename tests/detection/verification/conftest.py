@@ -10,9 +10,11 @@ import pytest
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
-from apps.deployments.production.live_release import SOURCE_HOST, lock_environment, set_live
-from apps.detection.verification import polling
-from apps.health import http, sampling
+from apps.deployments.live_sources import SOURCE_HOST
+from apps.deployments.locks import lock_environment
+from apps.health import http
+from apps.releases.tracking.live_release import set_live
+from apps.releases.verification import polling, sampling
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

@@ -1,8 +1,8 @@
 """Further attempts on the live release, from the request to the verdict."""
 
 from apps.core.clock import frozen_at
-from apps.deployments.production.reverification import verify_again
-from apps.deployments.targets.eligibility import get_eligibility
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.verification.reverification import verify_again
 
 
 def request_attempt(team, release):

@@ -7,9 +7,9 @@ import pytest
 from apps.core.clock import frozen_at
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
-from apps.deployments.targets.eligibility import get_eligibility
 from apps.incidents import lifecycle as incidents
 from apps.incidents.scope_changes import ImpactChange, set_impacts
+from apps.releases.targets.eligibility import get_eligibility
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.public_url import get_observation, record_probe_hour
 from tests.incidents.factories import IncidentFactory

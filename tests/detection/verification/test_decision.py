@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.detection.verification.decision import Evidence, decide, decide_after_replacement, is_awaiting_data
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.series import count_errors
 from apps.health.window import Window
+from apps.releases.verification.decision import Evidence, decide, decide_after_replacement, is_awaiting_data
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 END = 600

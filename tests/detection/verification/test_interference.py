@@ -6,12 +6,12 @@ import pytest
 from django.utils import timezone
 
 from apps.communications.models import Component, Maintenance
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.detection.verification import interference
 from apps.incidents import lifecycle as incidents
 from apps.incidents import scope, scope_changes
 from apps.incidents.models import Incident
+from apps.releases.marking import mark_unfit
+from apps.releases.verification import interference
 from rollback_portal.clock_jumps import reschedule_after_jump
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
@@ -277,7 +277,7 @@ def test_only_a_pass_overrides_a_failure_and_it_leaves_the_marks(team):
     team.site.status = 500
     release = team.deploy("v1")
     assert team.run(release).state == "failed"
-    lifecycle.mark_unfit(release, by=team.admin, reason="Broken")
+    mark_unfit(release, by=team.admin, reason="Broken")
     team.site.status = 200
     team.deploy("v2")
     team.put_live_again(release)

@@ -7,9 +7,9 @@ import pytest
 from apps.core.clock import frozen_at
 from apps.deployments import lifecycle
 from apps.deployments.monitoring import MonitoringChange
-from apps.detection import failed_verifications
-from apps.health.baseline import MAX_SAMPLES_PER_SERIES
 from apps.health.models import VerificationSample
+from apps.releases.verification import hooks
+from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES
 from tests.detection.support.public_url import get_observation, record_probe_hour
 
 VERSION_ENDPOINT = {"path": "/", "header": "x-version"}
@@ -32,7 +32,7 @@ def test_healthy_release_is_verified_when_the_window_ends(team, minutes):
 
 def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
     notified = []
-    monkeypatch.setattr(failed_verifications._notifier, "implementation", notified.append)
+    monkeypatch.setattr(hooks._failure_handlers, "implementations", [notified.append])
     team.configure(verification_minutes=30)
     team.site.status = 500
     release = team.deploy("v1")
@@ -42,7 +42,7 @@ def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
     assert verdict.state == "failed"
     assert "/ returned 500" in verdict.reason
     assert team.list_events(release) == ["release.verification_failed"]
-    assert [failure.deployment for failure in notified] == [release]
+    assert notified == [release]
 
 
 def test_server_that_refuses_connections_fails(team):

@@ -10,9 +10,8 @@ from django.utils import timezone
 
 from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.deployments.models import Deployment
-from apps.detection.verification import observations, polling
-from apps.health import sampling
 from apps.health.models import ReleaseObservation, VerificationSample
+from apps.releases.verification import observations, polling, sampling
 from apps.rollbacks.engine import periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.models import Event

@@ -13,11 +13,11 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Pin
-from apps.deployments.production import host_polling
 from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule
 from apps.drills.unattended import results, schedules, starting
 from apps.incidents.models import Incident
+from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback

@@ -25,6 +25,7 @@ from apps.drills.unattended import preconditions, schedules, starting
 from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
+from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -143,9 +144,7 @@ TEMPORARY_CONDITIONS = {
     "is reserved": lambda scenario: reservations.reserve(
         scenario.environment, by=scenario.rae, reason="Demo", until=timezone.now() + timedelta(hours=1)
     ),
-    "is pinned": lambda scenario: deployments.record_went_live(
-        scenario.environment, scenario.bad, by=SYSTEM, pinned=True
-    ),
+    "is pinned": lambda scenario: record_went_live(scenario.environment, scenario.bad, by=SYSTEM, pinned=True),
     "no default rollback target": lambda scenario: Deployment.objects.filter(good=True).update(good=False),
     "within an hour": lambda scenario: DrillSchedule.objects.update(next_run_at=F("next_run_at") - timedelta(hours=2)),
     "no longer an eligible approver": lambda scenario: RoleAssignment.objects.filter(person=scenario.cleo).update(

@@ -12,6 +12,7 @@ from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Runner
 from apps.providers.runners import lifecycle as runners
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.faults.runner.site import BAD_RELEASE, GOOD_RELEASE
 
@@ -43,7 +44,7 @@ def _create_service(organisation: Organisation, commander: Person, name: str) ->
     )
     for days_ago, release in ((2, GOOD_RELEASE), (1, BAD_RELEASE)):
         deployed_at = timezone.now() - timedelta(days=days_ago)
-        deployments.register_deployment(
+        register_deployment(
             environment, by=SYSTEM, reference=release, version=release, good=True, deployed_at=deployed_at
         )
     incident = incidents.declare(

@@ -7,9 +7,9 @@ import socket
 import pytest
 
 from apps.deployments import lifecycle
-from apps.deployments.production import host_polling
-from apps.deployments.targets import hosted_releases
 from apps.playbooks.shipped import PLAYBOOKS_DIR
+from apps.releases.targets import hosted_releases
+from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.providers.conftest import Serve

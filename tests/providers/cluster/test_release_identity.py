@@ -9,9 +9,9 @@ import pytest
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_polling
-from apps.deployments.releases.marking import mark_good
 from apps.providers.adapters.kubernetes.workloads import images
+from apps.releases.marking import mark_good
+from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState, OutcomeKind, VerificationStatus
 from tests.instance.watching import eventually

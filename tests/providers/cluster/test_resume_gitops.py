@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.production import host_polling
-from apps.deployments.production.live_release import get_active_pin
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import PLAYBOOKS_DIR
+from apps.releases.tracking import host_polling
+from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks.planning.available_playbooks import list_available
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.providers.cluster.gitops_controllers import (

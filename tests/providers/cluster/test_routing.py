@@ -8,10 +8,10 @@ from urllib.parse import urlsplit
 import pytest
 
 from apps.deployments import lifecycle as deployment_lifecycle
-from apps.deployments.production import host_polling
-from apps.deployments.targets import hosted_releases
 from apps.providers.connections import lifecycle
 from apps.providers.models import RunnerJob
+from apps.releases.targets import hosted_releases
+from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop

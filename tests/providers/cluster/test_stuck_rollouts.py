@@ -10,9 +10,9 @@ from django.urls import reverse
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
-from apps.deployments.targets.candidates import resolve_target
-from apps.incidents.page.situation import find_rollback_target, rank_suspects
+from apps.incidents.page.situation import rank_suspects
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.releases.targets.candidates import find_rollback_target, resolve_target
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -88,7 +88,7 @@ def test_crash_looping_release_is_rolled_back(scenario: Scenario, shop: Shop, se
 
     # The UI shows the stuck rollout and preselects the serving release.
     client = sign_in(scenario.rae)
-    service_page = client.get(reverse("deployments:service", args=[scenario.environment.service.slug]))
+    service_page = client.get(reverse("releases:service", args=[scenario.environment.service.slug]))
     assert f'data-stuck="{stuck.pk}"' in service_page.text
     assert "CrashLoopBackOff" in client.get(scenario.incident.get_absolute_url()).text
     form = client.get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})

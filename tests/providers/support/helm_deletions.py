@@ -6,8 +6,8 @@ import json
 from pathlib import Path
 
 from apps.deployments import lifecycle
-from apps.deployments.production import host_polling
-from apps.deployments.targets import hosted_releases
+from apps.releases.targets import hosted_releases
+from apps.releases.tracking import host_polling
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.providers.cluster.conftest import Shop

@@ -8,9 +8,10 @@ from django.utils import timezone
 
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_polling
 from apps.incidents.models import Incident
 from apps.playbooks.shipped import PLAYBOOKS_DIR
+from apps.releases.marking import mark_good
+from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from tests.instance.watching import eventually
 from tests.providers.cluster.conftest import Shop
@@ -59,7 +60,7 @@ def connect(scenario: Scenario, shop: Shop, serve: Serve) -> Deployment:
         lambda: (live := poll(scenario).live) != scenario.bad and live, within=30, description="the live release"
     )
     Incident.objects.filter(pk=scenario.incident.pk).update(started_at=timezone.now())
-    return lifecycle.mark_good(serving, by=scenario.rae, reason="It works")
+    return mark_good(serving, by=scenario.rae, reason="It works")
 
 
 def poll(scenario: Scenario) -> Environment:

@@ -10,12 +10,12 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
-from apps.deployments import lifecycle
 from apps.deployments.image_models import ImageReport, ImageState
 from apps.deployments.models import Deployment
 from apps.readiness import events
 from apps.readiness.models import EnvironmentReadiness, GateOverride
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.releases.marking import mark_unfit
 from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
 from tests.deployments.conftest import make_api_client, make_browser
@@ -84,7 +84,7 @@ def test_next_release_is_unknown_if_there_was_no_target_to_plan_for(enforcing, l
 
 
 def test_todays_target_remains_if_the_live_release_is_bad(enforcing, live, store_check, ada):
-    lifecycle.mark_unfit(DeploymentFactory(environment=enforcing, version="v1.1.0"), by=ada, reason="Crashes")
+    mark_unfit(DeploymentFactory(environment=enforcing, version="v1.1.0"), by=ada, reason="Crashes")
     store_check(enforcing)
     assert ask(ada, enforcing, "v2.0.0")["rollback_readiness"]["target_version"] == "v1.0.0"
     store_check(enforcing, build_failure(CheckName.IMAGES))
@@ -103,14 +103,14 @@ def test_image_of_the_live_release_counts(enforcing, live, store_check, ada, mon
 def test_playbook_that_keeps_the_release_needs_no_target(enforcing, live, store_check, ada, monkeypatch):
     playbook_result = CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, "It can be planned.")
     monkeypatch.setattr("tests.readiness.reporting.conftest.PASSING", playbook_result)
-    lifecycle.mark_unfit(live, by=ada, reason="Crashes")
+    mark_unfit(live, by=ada, reason="Crashes")
     store_check(enforcing)
     assert ask(ada, enforcing, "v2.0.0")["pass"]
 
 
 def test_release_without_a_target_is_blocked_until_a_user_overrides_it(enforcing, live, store_check, ada, ivo, sam):
     store_check(enforcing)
-    lifecycle.mark_unfit(live, by=ada, reason="Crashes")
+    mark_unfit(live, by=ada, reason="Crashes")
     (reason,) = ask(ada, enforcing, "v2.0.0")["reasons"]
     assert reason.endswith(f"#readiness-{enforcing.pk}")
     assert override(sam).status_code == 403
@@ -130,7 +130,7 @@ def test_override_is_offered_on_the_service_page(enforcing, live, store_check, i
     store_check(enforcing, REJECTED)
     browser = make_browser(ivo)
     url = reverse("readiness:override", args=["portal", "production"])
-    assert url in browser.get(reverse("deployments:service", args=["portal"])).text
+    assert url in browser.get(reverse("releases:service", args=["portal"])).text
     assert "data-overridden" in browser.post(url, {"reason": "Hotfix"}, follow=True).text
     assert ask(ivo, enforcing, "v2.0.0")["pass"]
 

@@ -9,14 +9,14 @@ from apps.deployments import archiving, renaming
 from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
-from apps.deployments.releases import marking
-from apps.deployments.targets.probe import probe_targets
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as connections
 from apps.providers.runners.lifecycle import revoke_runner
 from apps.readiness import change_events, checking, polled_inputs, rechecks, scheduler
 from apps.readiness.current import UnknownReason, get_readiness
+from apps.releases import marking
+from apps.releases.targets.probe import probe_targets
+from apps.releases.tracking import host_polling
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory, TokenFactory

@@ -11,10 +11,10 @@ from django.utils import timezone
 
 from apps.checks.probe import run_due_probes
 from apps.core.clock import frozen_at
-from apps.deployments.production import host, host_polling
-from apps.deployments.production.live_status import get_live_status
 from apps.health.models import ProbeRound
 from apps.health.status import get_health
+from apps.releases.tracking import host, host_polling
+from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.verification import hold_time

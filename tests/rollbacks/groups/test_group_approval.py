@@ -12,8 +12,8 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.production import host_polling
 from apps.incidents import scope
+from apps.releases.tracking import host_polling
 from apps.rollbacks import commands
 from apps.rollbacks import proposals as run_proposals
 from apps.rollbacks.groups import coordinator, proposals

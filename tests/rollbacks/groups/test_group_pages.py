@@ -13,10 +13,10 @@ from django.utils.html import escape
 
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.deployments import lifecycle as deployments
-from apps.deployments.production import host, host_polling
-from apps.deployments.targets import identifiers
 from apps.incidents import scope
 from apps.playbooks import lifecycle as playbooks
+from apps.releases.targets import identifiers
+from apps.releases.tracking import host, host_polling
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.timeline.audit_log import SYSTEM

@@ -8,7 +8,7 @@ from django.db import connection, transaction
 from apps.accounts.lifecycle import deactivate_person
 from apps.deployments.freezes.kill_switch import lock_switches
 from apps.deployments.models import FreezeSwitch
-from apps.deployments.production import host_polling
+from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle, paused_runs
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator

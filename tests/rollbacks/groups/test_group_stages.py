@@ -9,7 +9,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
+from apps.releases.tracking import host_polling
 from apps.rollbacks import commands, lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator

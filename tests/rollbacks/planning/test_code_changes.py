@@ -13,9 +13,9 @@ from apps.communications.chat.live_messages import build_card
 from apps.communications.models import LiveMessageKind, Notification
 from apps.communications.notifications.approval_notifications import notify_approvers
 from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
-from apps.deployments.production import host_polling
 from apps.postmortems.draft import build_initial_content
 from apps.providers.adapters.github.provider import GitHub
+from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
 from apps.rollbacks.commits.fetching import RETRY_DELAYS_SECONDS, fetch_due
 from apps.rollbacks.models import Comparison, Rollback
@@ -179,7 +179,7 @@ def test_plan_names_visible_dependents_through_chains_and_cycles(scenario: Scena
 
     body = fetch_rollback(scenario.ava, rollback)
     assert list(iter_impact_lines(body))[-1] == "Dependent services: storefront, kiosk (through storefront)"
-    assert reverse("deployments:service", args=["kiosk"]) in get_page(scenario, rollback)
+    assert reverse("releases:service", args=["kiosk"]) in get_page(scenario, rollback)
     assert 'data-dependents="2"' in get_page(scenario, rollback, "ballot")
 
     role = role_changes.create_role(organisation, by=SYSTEM, name="Guest")

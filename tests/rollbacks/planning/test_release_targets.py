@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
-from apps.deployments.production.live_release import mark_rolled_back
-from apps.deployments.releases.verdicts import get_release_verdicts
 from apps.detection import watches
 from apps.detection.models import Proposal
 from apps.drills.models import Drill
+from apps.releases.marking import mark_unfit
+from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
+from apps.releases.verdicts import get_release_verdicts
 from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
@@ -36,7 +36,7 @@ def add_older_release(scenario: Scenario) -> Deployment:
 def test_target_with_a_verdict_elsewhere_requires_a_reason(scenario: Scenario, code: str, text: str) -> None:
     scenario.publish(ONLY_HOSTING)
     if code == "known_bad":
-        lifecycle.mark_unfit(deploy_in_eu(scenario, scenario.good), by=scenario.rae, reason="Corrupts invoices")
+        mark_unfit(deploy_in_eu(scenario, scenario.good), by=scenario.rae, reason="Corrupts invoices")
     else:
         roll_back_target_in_eu(scenario)
     assert list_preselected_targets(scenario) == []
@@ -78,6 +78,6 @@ def test_run_records_whether_it_was_a_drill(scenario: Scenario, is_drill: bool) 
     rollback = scenario.propose(ONLY_HOSTING)
     if is_drill:
         rollback.incident.drill = Drill()
-    lifecycle.record_went_live(scenario.environment, scenario.good, by=scenario.rae, pinned=True, rollback=rollback)
+    record_went_live(scenario.environment, scenario.good, by=scenario.rae, pinned=True, rollback=rollback)
     scenario.bad.refresh_from_db()
     assert (scenario.bad.rolled_back_to, scenario.bad.rolled_back_for_incident) == (scenario.good, not is_drill)

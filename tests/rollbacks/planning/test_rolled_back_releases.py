@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
-from apps.deployments.overview import get_production_environments, summarize_environments
 from apps.incidents import lifecycle as incidents
-from apps.incidents.page.situation import find_rollback_target
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.releases.marking import mark_good
+from apps.releases.overview import get_production_environments, summarize_environments
+from apps.releases.targets.candidates import find_rollback_target
+from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory
@@ -106,15 +107,15 @@ def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_r
 
 
 def test_release_is_target_again_after_being_marked_good(older_release: Deployment, after_rollback: Scenario) -> None:
-    lifecycle.mark_good(after_rollback.bad, by=after_rollback.rae, reason="It was the cache")
+    mark_good(after_rollback.bad, by=after_rollback.rae, reason="It was the cache")
     assert list_preselected_targets(after_rollback) == [str(older_release.pk)]  # it is newer than the live one
     fix = DeploymentFactory(environment=after_rollback.environment, version="v2.32.0")
-    lifecycle.record_went_live(after_rollback.environment, fix, by=SYSTEM, pinned=False)
+    record_went_live(after_rollback.environment, fix, by=SYSTEM, pinned=False)
     assert list_preselected_targets(after_rollback) == [str(after_rollback.bad.pk)]
 
 
 def test_release_is_target_again_after_deliberate_redeploy(older_release: Deployment, after_rollback: Scenario) -> None:
-    lifecycle.record_went_live(after_rollback.environment, after_rollback.bad, by=SYSTEM, pinned=False)
+    record_went_live(after_rollback.environment, after_rollback.bad, by=SYSTEM, pinned=False)
     DeploymentFactory(environment=after_rollback.environment, version="v2.32.0")
     after_rollback.incident.environment.refresh_from_db()
     rollback_target = find_rollback_target(after_rollback.incident)

@@ -7,11 +7,11 @@ from django.db.models import F
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.communications.notifications.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
-from apps.deployments.targets.eligibility import get_eligibility
 from apps.detection import watches
 from apps.detection.models import Proposal
 from apps.drills import lifecycle as drills
 from apps.incidents import lifecycle as incidents
+from apps.releases.targets.eligibility import get_eligibility
 from apps.rollbacks.models import Rollback
 from rollback_portal.client.rollbacks import format_proposal
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

@@ -7,8 +7,8 @@ from django.urls import reverse
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.communications.notifications.approval_messages import ApprovalMessage
-from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment
+from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target, get_plan_verdict
 from apps.timeline.audit_log import SYSTEM
@@ -93,9 +93,7 @@ def test_unknown_migrations_are_shown_everywhere_and_block_nothing(scenario):
 def test_report_supplied_later_applies_to_new_plans_only(scenario):
     earlier_rollback = scenario.propose(ONLY_HOSTING)
     bad = scenario.bad
-    deployments.register_deployment(
-        scenario.environment, by=SYSTEM, reference=bad.reference, version=bad.version, migrations=[]
-    )
+    register_deployment(scenario.environment, by=SYSTEM, reference=bad.reference, version=bad.version, migrations=[])
     response = post_proposal(scenario).json()
     assert response["schema"]["fit"] == "safe"
     assert "migrations_unknown" not in [finding.get("code") for finding in response["findings"]]

@@ -11,8 +11,8 @@ from apps.accounts.models import Person
 from apps.approvals.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
-from apps.deployments.production import host as hosted
-from apps.deployments.production import host_polling
+from apps.releases.tracking import host as hosted
+from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event

@@ -6,12 +6,12 @@ from datetime import timedelta
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.production import host_polling
 from apps.playbooks.definition.playbook import ActionStep
 from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
 from apps.providers.adapters.render.provider import Render
 from apps.providers.simulation import Simulators
 from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
+from apps.releases.tracking import host_polling
 from apps.rollbacks.advice.dry_run_issues import iter_finding_issues
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse
 from apps.rollbacks.planning.approved_plan import PlannedStep

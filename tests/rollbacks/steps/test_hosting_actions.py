@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.deployments.production import host_polling
+from apps.releases.tracking import host_polling
 from tests.providers.simulators.accounts import Vercel, visit_site
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 

@@ -7,10 +7,10 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.deployments.production import host_polling
 from apps.incidents.models import Incident
 from apps.providers.simulation import Simulators
 from apps.providers.simulation.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
+from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator

@@ -6,9 +6,9 @@ import pytest
 
 from apps.core.clock import database_now
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
-from apps.deployments.production.live_status import get_live_status
 from apps.providers.registry import get_provider
+from apps.releases.tracking import host_polling
+from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.engine import loop
 from rollback_portal.sdk.contract import ROLLOUT_POLL_SPEEDUP
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

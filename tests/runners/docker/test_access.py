@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from apps.deployments.models import Environment
-from apps.deployments.production.host import fetch_host_report
-from apps.deployments.production.live_sync import apply_host_report
+from apps.releases.tracking.host import fetch_host_report
+from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.engine import loop
 from apps.timeline.models import Event
 from rollback_portal.client_zipapp import build_archive

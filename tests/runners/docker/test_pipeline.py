@@ -10,9 +10,9 @@ import pytest
 from django.test import Client
 
 from apps.deployments.models import Environment
-from apps.deployments.production import host_polling
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.runners.channel import DatabaseChannel
+from apps.releases.tracking import host_polling
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.audit_log import SYSTEM

@@ -11,11 +11,11 @@ from django.utils import timezone
 
 from apps.deployments.image_models import RegistryImage
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.targets.image_checks import check_due_images
-from apps.deployments.targets.probe import probe_targets
 from apps.readiness.checking import run_check
 from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.models import EnvironmentReadiness
+from apps.releases.targets.image_checks import check_due_images
+from apps.releases.targets.probe import probe_targets
 from tests.providers.factories import ConnectionFactory
 from tests.runners.docker.host import build_service
 from tests.runners.docker.registry import Registry

@@ -17,7 +17,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.joint_votes import is_satisfied
 from apps.approvals.voters.voters import list_open_slots
 from apps.deployments.models import Environment
-from apps.deployments.production.live_status import get_live_status
+from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.api.schemas.plans import RollbackDeployment, RollbackPlaybook
 from apps.rollbacks.api.schemas.rollbacks import RollbackSummaryResponse

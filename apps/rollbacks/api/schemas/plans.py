@@ -158,7 +158,7 @@ class RollbackCodeChanges(ResponseSchema):
         if code_changes is None:
             return None
         result = code_changes.result or {}
-        service_url = settings.BASE_URL + reverse("deployments:service", args=[rollback.service.slug])
+        service_url = settings.BASE_URL + reverse("releases:service", args=[rollback.service.slug])
         return cls(
             status=code_changes.status,
             summary=code_changes.summary,

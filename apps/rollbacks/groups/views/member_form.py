@@ -9,11 +9,11 @@ from django import forms
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.deployments.targets.candidates import Target, list_targets, select_for_proposal
-from apps.deployments.targets.identifiers import list_unstored_releases
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.models import Playbook
+from apps.releases.targets.candidates import Target, list_targets, select_for_proposal
+from apps.releases.targets.identifiers import list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback

@@ -13,10 +13,10 @@ from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
+from apps.deployments.live_sources import SOURCE_REGISTRATION
 from apps.deployments.models import Environment
-from apps.deployments.production.live_release import SOURCE_REGISTRATION
-from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.health.status import Health, get_health_by_environment
+from apps.releases.tracking.live_status import LiveStatus, get_live_status
 from apps.rollbacks.changes import Effect, get_step_change, has_run
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus

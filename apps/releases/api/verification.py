@@ -1,0 +1,108 @@
+"""REST API through which a pipeline looks up the verification result of a version, or requests another attempt."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ninja import Query, Router, Status
+from pydantic import Field
+
+from apps.accounts import rest_api
+from apps.accounts.requests import Request
+from apps.core.exceptions import NotFoundError
+from apps.deployments import permissions, validation
+from apps.deployments.lookup import resolve_deployment_id, resolve_environment, resolve_service
+from apps.deployments.models import Deployment, Environment
+from apps.releases.api.schemas import (
+    DeploymentResponse,
+)
+from apps.releases.identity import resolving
+from apps.releases.identity.names import parse_name
+from apps.releases.verification.reverification import verify_again
+
+router = Router(tags=["deployments"])
+
+
+class VerificationQuery(rest_api.Body):
+    """The version that a pipeline has deployed, and where."""
+
+    service: str
+    environment: str
+    version: str = Field(min_length=1, max_length=500, description="A version, commit, image digest or reference.")
+    commit: str = Field("", max_length=64, description="Ignore deployments that are known to have another commit.")
+
+
+class VerificationRequest(rest_api.Body):
+    """A request to verify the live deployment again."""
+
+    reason: str = Field("", description="Recorded in the audit log.")
+
+
+@router.get("/verification", response=DeploymentResponse, summary="Get the verification result of a version")
+def get_verification(request: Request, query: Query[VerificationQuery]) -> DeploymentResponse:
+    """Returns the newest deployment of the version, or 404 `deployment_not_found` if none has been seen yet."""
+    service = resolve_service(request, query.service)
+    environment = resolve_environment(request, service, query.environment)
+    permissions.may_see_releases(request.actor, environment).raise_if_denied()
+    deployment = _find_newest(environment, query)
+    if deployment is None:
+        raise NotFoundError(
+            f"No deployment of {query.version} has been seen or registered in {environment}.",
+            code="deployment_not_found",
+        )
+    return DeploymentResponse.from_model(deployment, request.actor)
+
+
+@router.post(
+    "/deployments/{id}/verification", response={202: DeploymentResponse}, summary="Verify the live deployment again"
+)
+@rest_api.idempotent
+def verify_deployment(request: Request, id: str, body: VerificationRequest | None = None) -> Status[DeploymentResponse]:
+    """An earlier pass or failure stands until the new attempt replaces it. A pending attempt is left running.
+
+    Returns 409 if the deployment is not live, or its environment is archived.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    deployment = rest_api.get_or_404(Deployment, request, pk=resolve_deployment_id(id))
+    reason = validation.clean_text(body.reason if body else "", "reason", limit=500, required=False)
+    verify_again(deployment, by=rest_api.get_actor(request), reason=reason)
+    deployment.refresh_from_db()
+    return Status(202, DeploymentResponse.from_model(deployment, request.actor))
+
+
+def _find_newest(environment: Environment, query: VerificationQuery) -> Deployment | None:
+    """Return the newest deployment of the query's version, ignoring any known to have a commit other than the query's.
+
+    Raises InvalidInputError if an abbreviated hash matches several commits.
+    """
+    deployments = environment.deployments.select_related("service", "environment")
+    matches = resolving.find_deployments(deployments, query.version)
+    if commit := query.commit.lower():
+        matches = [match for match in matches if _may_have_commit(match, commit)]
+        if not matches:
+            # The version may not be registered yet, so look for its commit among deployments found only by polling.
+            unregistered = deployments.filter(discovered=True)
+            matches = resolving.find_deployments(unregistered, commit)
+
+    _require_single_commit(query, matches)
+    return matches[0] if matches else None
+
+
+def _require_single_commit(query: VerificationQuery, matches: Sequence[Deployment]) -> None:
+    """Raise InvalidInputError if the query's abbreviated hash fits several of the deployments' commits."""
+    explicit_hash = query.commit.lower()
+    hash_prefix = explicit_hash or parse_name(query.version).own_commit  # a hash within the version string
+    releases = resolving.list_releases(matches)
+    if not hash_prefix:
+        return
+    candidate_commits = {release.commit for release in releases if release.commit.startswith(hash_prefix)}
+    if len(candidate_commits) > 1:
+        raise resolving.build_ambiguity_error(
+            explicit_hash or query.version, releases, advice="Use the full commit hash."
+        )
+
+
+def _may_have_commit(deployment: Deployment, commit: str) -> bool:
+    """Either hash may be abbreviated, and an unknown commit matches any."""
+    known_commit = resolving.get_commit(deployment).lower()
+    return known_commit.startswith(commit) or commit.startswith(known_commit)

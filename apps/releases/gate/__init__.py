@@ -1,0 +1,1 @@
+"""What the deploy gate needs to know about a release."""

@@ -1,0 +1,288 @@
+"""Redeployment after a rollback: the gate opens once others have approved the root cause and added tests.
+
+An approval request covers one version and one pin, so a later rollback needs a new request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from uuid import UUID
+
+from django.db import transaction
+from django.urls import reverse
+from django.utils.text import capfirst
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import APPROVE
+from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.visibility import Visibility
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.outdated_requests import lock_rules_shared
+from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
+from apps.approvals.states import ApprovalState
+from apps.approvals.voters.slot_matching import require_other_approver
+from apps.core.exceptions import ApplicationError
+from apps.deployments import events, permissions, validation
+from apps.deployments.archive_guard import require_active
+from apps.deployments.event_names import get_environment_names
+from apps.deployments.models import Environment, Pin
+from apps.deployments.versions import get_commit_hash
+from apps.releases.gate import identity
+from apps.releases.gate.pin_approvals import APPROVAL_KIND, covers, get_verified_content, list_pin_requests
+from apps.releases.identity import resolving
+from apps.releases.identity.names import parse_name
+from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.verdicts import ROLLED_BACK, Verdict
+from apps.timeline.audit_log import System, record_event
+
+EXPIRES_MINUTES = 24 * 60
+
+
+@transaction.atomic
+def request_redeployment(
+    environment: Environment, *, by: Person, version: str, root_cause: str, evidence: str
+) -> ApprovalRequest:
+    """Request approval to deploy `version` after a rollback, and return the approval request.
+
+    `evidence` describes the fix and the added tests. Raises `ForbiddenError`, `InvalidInputError`, or
+    `ApplicationError` if nothing blocks the version, a request already exists, or there is no other eligible approver.
+    """
+    permissions.may_register(by, environment).raise_if_denied()
+    require_active(environment)
+    content = {
+        "version": validation.clean_name(version, "version", limit=100),
+        "root_cause": validation.clean_text(root_cause, "root_cause", limit=2000),
+        "evidence": validation.clean_text(evidence, "evidence", limit=2000),
+    }
+    lock_rules_shared(environment.organisation_id)
+    pin = _lock_blocking_pin(environment, content["version"])  # the deploy block that the rollback left
+    policy_decision = _evaluate_policy(environment)
+    require_other_approver(
+        environment.organisation_id,
+        policy_decision.required_approvers,
+        by=by,
+        advice="assign an approver role to a second user.",
+    )
+
+    content["pin"] = str(pin.pk)
+    approval_request = approval_requests.request_approval(
+        organisation=by.organisation,
+        kind=APPROVAL_KIND,
+        title=f"Redeploy {content['version']} to {environment} after the rollback",
+        url=reverse("releases:redeployments", args=[environment.service.slug, environment.name]),
+        subject=pin,
+        requester=by,
+        content=content,
+        environment=environment,
+        rule_reason=policy_decision.explanation[:300],
+        **policy_decision.as_request_kwargs(),
+    )
+    details = content | {"question": str(approval_request.pk)}  # the stored key for an approval request's ID
+    record_event(events.REDEPLOYMENT_REQUESTED, environment, details, by=by, **get_environment_names(environment))
+    return approval_request
+
+
+def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
+    """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
+    pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
+    content = get_verified_content(approval_request) or {}
+    # "question" is the stored key for the approval request's ID.
+    details = {"version": content.get("version", ""), "question": str(approval_request.pk)}
+    record_event(events.REDEPLOYMENT_ALLOWED, pin.environment, details, by=by, **get_environment_names(pin.environment))
+
+
+def get_pin_block_reason(environment: Environment, version: str, commit: str = "") -> str:
+    """Return why `version` is blocked after a rollback and what is needed, or "" if it may be deployed."""
+    pin = get_active_pin(environment)  # a deploy block on every release but the one that was rolled back to
+    if pin is None or identity.is_release(pin.deployment, version, commit):
+        return ""
+    version_requests = _list_covering_requests(pin, environment, version, commit)
+    if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
+        return ""
+
+    host_blocks_releases = pin.holds  # the hosting provider builds new releases, but does not make them live
+    was_blocked_outside_portal = host_blocks_releases and pin.rollback_id is None
+    change = "pinned" if was_blocked_outside_portal else "rolled back"
+    reason = (
+        f"{environment} was {change} to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
+        f"Deploying {parse_name(version)} requires another user to approve the root cause and added tests"
+    )
+    open_requests = [request for request in version_requests if request.state == ApprovalState.OPEN]
+    if open_requests:
+        pending_request = open_requests[0]
+        until = f"{pending_request.expires_at:%Y-%m-%d %H:%M} UTC"
+        return f"{reason}. The request from {pending_request.requester.name} is pending and expires at {until}."
+    if identity.is_ambiguous(environment, version, commit):
+        if commit:
+            advice = f"Request approval for {commit}"
+        else:
+            advice = "Pass the commit to the deploy gate and request approval for that commit"
+        return f"{reason}. {version} refers to more than one release. {advice}."
+    return f"{reason}. Approval has not been requested."
+
+
+def list_blocking_rollbacks(
+    environment: Environment, version: str, commit: str, verdicts: Sequence[Verdict]
+) -> list[Verdict]:
+    """Return the past rollbacks among `verdicts` that still block deploying the release to this environment."""
+    rollbacks = [verdict for verdict in verdicts if verdict.kind == ROLLED_BACK]
+    # Both exceptions below require a pin: the deploy block that a rollback of this environment left.
+    pin = get_active_pin(environment) if rollbacks else None
+    if pin is None:
+        return rollbacks
+
+    requests = _list_covering_requests(pin, environment, version, commit)
+    approved = next((request for request in requests if request.state == ApprovalState.GRANTED), None)
+    if approved:
+        # Once redeployment is approved, only a rollback elsewhere that is newer than the request still blocks it.
+        elsewhere = [verdict for verdict in rollbacks if verdict.environment != environment]
+        return [verdict for verdict in elsewhere if _get_rollback_time(verdict, pin) > approved.requested_at]
+    if identity.is_release(pin.deployment, version, commit):  # it is the release that was rolled back to
+        return [verdict for verdict in rollbacks if _blocks_pinned_release(verdict, pin, environment)]
+    return rollbacks
+
+
+def _get_rollback_time(past_rollback: Verdict, pin: Pin) -> datetime:
+    """Return when the release was rolled back or, if that was not recorded, when the deploy block began."""
+    return past_rollback.deployment.rolled_back_at or pin.since
+
+
+def _blocks_pinned_release(past_rollback: Verdict, pin: Pin, environment: Environment) -> bool:
+    """Return True if a past rollback blocks even the version that the environment was last rolled back to."""
+    if past_rollback.environment != environment:  # a rollback elsewhere always counts
+        return True
+    # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.
+    is_other_release = past_rollback.deployment.release_id != pin.deployment.release_id
+    was_between_images_of_one_commit = identity.is_build_rollback(past_rollback)
+    return was_between_images_of_one_commit and is_other_release
+
+
+def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mapping[str, str]]]:
+    """Return the approval requests for the environment's open pin with their content, latest first."""
+    pin = get_active_pin(environment)
+    pin_requests = list_pin_requests(pin) if pin else []
+    pairs = [(approval_request, get_verified_content(approval_request)) for approval_request in pin_requests]
+    return [(approval_request, content) for approval_request, content in pairs if content]
+
+
+def list_root_causes(rollback_ids: Iterable[UUID]) -> list[Mapping[str, str]]:
+    """Return the `root_cause` and `evidence` submitted after these rollbacks, oldest first."""
+    # A rollback leaves a pin, which blocks deployments. The root cause is part of the request to deploy despite it.
+    pin_ids = [str(pin_id) for pin_id in Pin.objects.filter(rollback_id__in=rollback_ids).values_list("pk", flat=True)]
+    pin_requests = ApprovalRequest.objects.filter(
+        kind=APPROVAL_KIND, subject_kind="pin", subject_id__in=pin_ids
+    ).order_by("requested_at")
+    contents = [get_verified_content(approval_request) for approval_request in pin_requests]
+    return [content for content in contents if content]
+
+
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
+    """Return the facts shown to approvers: what broke, how it was fixed, and the effect of approving."""
+    content = get_verified_content(approval_request) or {}
+    pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
+    block_reasons = _list_block_reasons(pin, content.get("version", ""))
+    facts = [
+        Fact("Version", content.get("version", "")),
+        Fact("Rolled back to", f"{pin.deployment.version} in {pin.environment}"),
+    ]
+    if block_reasons:
+        status = "; ".join(dict.fromkeys(block_reasons))  # without duplicates
+        facts.append(Fact("Release status", f"{capfirst(status)}."))
+    return [
+        *facts,
+        Fact("Root cause", content.get("root_cause", "")),
+        Fact("Changes and tests", content.get("evidence", "")),
+        Fact("Effect of approval", f"This version passes the deploy gate. {_describe_activation(pin)}"),
+    ]
+
+
+def _list_block_reasons(pin: Pin, version: str) -> list[str]:
+    """Describe where the version was rolled back or marked as bad."""
+    # Approvers may lack access to other environments, so those are not named.
+    visibility = Visibility(environments=frozenset({pin.environment_id}))
+    resolved_version = identity.resolve_for(pin.environment, parse_name(version))
+    verdicts = identity.find_verdicts(pin.environment, resolved_version)
+    return [verdict.redact(visibility).describe() for verdict in verdicts]
+
+
+def _describe_activation(pin: Pin) -> str:
+    """Tell approvers how the release will go live once it is approved."""
+    if pin.holds:  # the hosting provider builds new releases, but does not promote them
+        return "It goes live when someone rolls forward to it."
+    return "It can go live as soon as it is deployed, without another approval."
+
+
+def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
+    """Lock and return the deploy block that a rollback left, so that requests to override it are serialized.
+
+    Raises an error if there is no block, the version is ambiguous, or an open or granted request already covers it.
+    """
+    pin = get_active_pin(environment)
+    is_blocked = False
+    if pin:  # check again under the row lock, as it may have just been lifted
+        is_blocked = Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists()
+    if pin is None or not is_blocked:
+        raise ApplicationError(
+            f"{environment} is not blocked by a rollback, so no approval is needed.", code="not_pinned"
+        )
+    _require_unambiguous_version(environment, version)
+    _reject_duplicate_request(pin, environment, version)
+    return pin
+
+
+def _require_unambiguous_version(environment: Environment, version: str) -> None:
+    """Raise an error if the version is a short hash of several commits, or a label of several releases."""
+    name = parse_name(version)
+    # `parse_name` takes an all-digit version for a build number, but it could also be a short hash.
+    version_as_hash = get_commit_hash(version="", commit=version)
+    commit_hash = version_as_hash or name.commit_hash
+    if candidates := resolving.list_commit_candidates(environment.service_id, commit_hash):
+        raise resolving.build_ambiguity_error(version, candidates, advice="Enter the full hash.", field="version")
+    if identity.is_ambiguous(environment, version):
+        raise ApplicationError(
+            f"{version} refers to more than one release in {environment}. Enter the commit SHA as the version.",
+            code="ambiguous_version",
+        )
+
+
+def _reject_duplicate_request(pin: Pin, environment: Environment, version: str) -> None:
+    """Raise ApplicationError if an open or granted redeployment request already covers the version."""
+    name = parse_name(version)
+    for approval_request in list_pin_requests(pin):
+        is_active = approval_request.state in {ApprovalState.OPEN, ApprovalState.GRANTED}
+        if is_active and covers(approval_request, environment.service_id, name):
+            is_open = approval_request.state == ApprovalState.OPEN
+            status_text = "already has a pending approval request" if is_open else "is already approved"
+            raise ApplicationError(
+                f"{version} {status_text}. No new request was created.",
+                code="already_asked",
+                approval=str(approval_request.pk),
+            )
+
+
+def _list_covering_requests(pin: Pin, environment: Environment, version: str, commit: str) -> list[ApprovalRequest]:
+    """Return the redeployment approval requests made under this pin (deploy block) that apply to the release."""
+    # If the version label has been used for several releases, a request must match by commit or digest instead.
+    trust_label = not identity.is_ambiguous(environment, version, commit)
+    return [
+        approval_request
+        for approval_request in list_pin_requests(pin)
+        if covers(approval_request, environment.service_id, parse_name(version, commit), trust_label=trust_label)
+    ]
+
+
+def _evaluate_policy(environment: Environment) -> PolicyDecision:
+    """Return who must approve a redeployment: any one of the environment's approvers, unless a rule is stricter."""
+    roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
+    minimum_policy = SubjectPolicy(
+        name="Second approver",
+        required_approvers={"any_of": roles, "needed": 1},
+        expires_minutes=EXPIRES_MINUTES,
+        floor=True,  # the organisation's rules can tighten this policy, but not relax it
+    )
+    return evaluate_policy(
+        environment.organisation_id, kind=APPROVAL_KIND, environment=environment, otherwise=minimum_policy
+    )

@@ -1,0 +1,1 @@
+"""Release identity: the only package that compares commits, tags and digests."""

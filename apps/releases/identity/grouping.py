@@ -1,0 +1,234 @@
+"""Decides which deployments of a service are the same release. No I/O, and independent of their order."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
+from typing import NamedTuple
+from uuid import UUID
+
+from apps.deployments.versions import SHORT_COMMIT_LENGTH
+from apps.releases.identity.names import parse_name
+
+MIN_DIGEST_LENGTH = 64  # hex digits
+
+
+class DeploymentIdentity(NamedTuple):
+    """The columns of a deployment that determine its release."""
+
+    id: UUID
+    version: str
+    commit: str
+    image_digest: str
+    immutable_id: str
+    deployed_at: datetime
+    release_id: UUID | None
+
+    @property
+    def commit_hash(self) -> str:
+        return parse_name(self.version, self.commit).commit_hash
+
+    @property
+    def version_number(self) -> str:
+        """The normalised number, such as "1.2.0" or "api@1.2.0". Empty if absent, or for a dirty tree or moved tag."""
+        name = parse_name(self.version)
+        if name.is_modified or not name.number:
+            return ""
+        return f"{name.package}@{name.full_number}" if name.package else name.full_number
+
+    @property
+    def digest(self) -> str:
+        """The image digest, which a version such as "app@sha256:…" may also supply."""
+        if self.image_digest:
+            return self.image_digest
+        named_digest = parse_name(self.version).digest
+        _, _, digest_hex = named_digest.partition(":")
+        return named_digest if len(digest_hex) >= MIN_DIGEST_LENGTH else ""
+
+
+Keys = dict[DeploymentIdentity, str]
+
+
+def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
+    """Map each release's key to its deployments, oldest first.
+
+    A key comes from the most reliable identifier available: commit, then image digest, version number and the
+    provider's immutable ID. Missing identifiers are inferred: a deployment of "1.2.0" without a commit gets the commit
+    of the other "1.2.0" deployments, if they agree. A commit with several image digests has one release for each.
+    """
+    keys = _assign_commit_keys(deployments)
+    keys |= _assign_image_keys(deployments, keys)
+    keys |= _infer_missing_keys(deployments, keys)
+
+    releases: dict[str, list[DeploymentIdentity]] = {}
+    for key, group in _group_by_key(deployments, keys).items():
+        releases |= _split_builds(key, group)
+    return releases
+
+
+def _group_by_key(deployments: Sequence[DeploymentIdentity], keys: Keys) -> dict[str, list[DeploymentIdentity]]:
+    """Group deployments by their release key in `keys`, oldest first. One without a key gets a fallback key."""
+    keys_by_provider_id = _index(keys, _get_immutable_id)
+    groups = defaultdict(list)
+    for deployment in sorted(deployments, key=lambda deployment: (deployment.deployed_at, deployment.id)):
+        provider_id = deployment.immutable_id
+        if deployment in keys:
+            key = keys[deployment]
+        elif provider_id:  # join other deployments with this ID, if they agree on a key
+            key = _get_only(keys_by_provider_id[provider_id]) or f"provider:{provider_id}"
+        else:
+            key = f"deployment:{deployment.id}"
+        groups[key].append(deployment)
+    return groups
+
+
+def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -> Keys:
+    """Return release keys for deployments that are not in `keys`.
+
+    They take the key of other deployments with the same provider ID or else version number, if those agree on one.
+    """
+    keys_by_id = _index(keys, _get_immutable_id)
+    keys_by_version = _index(keys, _get_version_number)
+    inferred_keys = {}
+    for deployment in deployments:
+        if deployment in keys:
+            continue
+        if key := _get_only(keys_by_id[deployment.immutable_id]):
+            inferred_keys[deployment] = key
+        elif number := deployment.version_number:
+            inferred_keys[deployment] = _get_only(keys_by_version[number]) or f"version:{number}"
+    return inferred_keys
+
+
+def get_release_fields(key: str, deployments: Sequence[DeploymentIdentity]) -> dict[str, object]:
+    """Return the fields of the release with this key. `deployments` are its deployments, oldest first."""
+    oldest = deployments[0]
+    numbered = [deployment for deployment in deployments if deployment.version_number]
+    version = numbered[0].version if numbered else oldest.version
+    digests = {deployment.digest for deployment in deployments if deployment.digest}
+
+    kind, _, identity = key.partition(":")
+    commit = ""
+    if kind in ("commit", "build"):  # "commit:<hash>" or "build:<hash>@<digest>"
+        commit, _, _ = identity.partition("@")
+    return {
+        "key": key,
+        "version": version,
+        "commit": commit,
+        "image_digest": _get_only(digests),
+        "first_deployed_at": oldest.deployed_at,
+    }
+
+
+def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
+    """Split the deployments of one commit by image digest, because each image is a release of its own.
+
+    Return them by release key. `key` ("commit:<hash>") is kept if there is only one image, and for deployments whose
+    image is unknown. The others get "build:<hash>@<digest>".
+    """
+    commit = key.removeprefix("commit:")
+    build_keys = {deployment: f"build:{commit}@{deployment.digest}" for deployment in deployments if deployment.digest}
+    image_count = len(set(build_keys.values()))
+    if image_count < 2:
+        return {key: deployments}
+
+    build_keys_by_provider_id = _index(build_keys, _get_immutable_id)
+    build_keys_by_version = _index(build_keys, _get_version_number)
+    builds = defaultdict(list)
+    for deployment in deployments:
+        build_key = build_keys.get(deployment)
+        if build_key is None:  # infer the image from deployments with the same provider ID or version, if they agree
+            possible_keys = build_keys_by_provider_id[deployment.immutable_id]
+            if not possible_keys:
+                possible_keys = build_keys_by_version[deployment.version_number]
+            build_key = _get_only(possible_keys) or key
+        builds[build_key].append(deployment)
+    return builds
+
+
+def _assign_commit_keys(deployments: Sequence[DeploymentIdentity]) -> Keys:
+    """Return the release key of each deployment that has a commit, expanding unambiguous abbreviated hashes."""
+    hashes_by_prefix = defaultdict(set)
+    for deployment in deployments:
+        hashes_by_prefix[deployment.commit_hash[:SHORT_COMMIT_LENGTH]].add(deployment.commit_hash)
+
+    keys = {}
+    for deployment in deployments:
+        if commit := deployment.commit_hash:
+            similar_hashes = hashes_by_prefix[commit[:SHORT_COMMIT_LENGTH]]
+            keys[deployment] = f"commit:{_expand_hash(commit, similar_hashes)}"
+    return keys
+
+
+def _expand_hash(commit: str, known_hashes: set[str]) -> str:
+    """Return the longest form of an abbreviated commit hash, or `commit` itself if it matches different commits.
+
+    `known_hashes` must include `commit`.
+    """
+    matches = [known_hash for known_hash in known_hashes if known_hash.startswith(commit)]
+    longest = max(matches, key=len)
+    are_same_commit = all(longest.startswith(match) for match in matches)
+    return longest if are_same_commit else commit
+
+
+def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys) -> Keys:
+    """Return release keys for deployments that have an image digest but no commit.
+
+    The key is "commit:<hash>" if other deployments show which commit the image was built from, else "image:<digest>".
+    """
+    image_keys = {
+        deployment: f"image:{deployment.digest}"
+        for deployment in deployments
+        if deployment.digest and deployment not in commit_keys
+    }
+    commit_keys_by_digest = _index(commit_keys, lambda deployment: deployment.digest)
+    commit_keys_by_image = _match_images_by_version(image_keys, commit_keys)
+    release_keys = {}
+    for deployment, image_key in image_keys.items():
+        candidate_keys = commit_keys_by_digest[deployment.digest]
+        if not candidate_keys:  # fall back to deployments with the same version number
+            candidate_keys = commit_keys_by_image[image_key]
+        release_keys[deployment] = _get_only(candidate_keys) or image_key  # use a candidate only if it is unique
+    return release_keys
+
+
+def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict[str, set[str]]:
+    """Map "image:<digest>" keys to the "commit:<hash>" keys of deployments that have the same version number.
+
+    For example, if "1.2.0" was deployed once with only an image and once with only a commit, the two belong together.
+    Versions with several images or commits are ambiguous and skipped, as are commits whose image is already known.
+    """
+    commits_by_version = _index(commit_keys, _get_version_number)
+    images_by_version = _index(image_keys, _get_version_number)
+    commits_with_image = {key for deployment, key in commit_keys.items() if deployment.digest}
+    commits_by_image: defaultdict[str, set[str]] = defaultdict(set)
+    for version, version_images in images_by_version.items():
+        image_key = _get_only(version_images)
+        commit_key = _get_only(commits_by_version[version])
+        if image_key and commit_key and commit_key not in commits_with_image:
+            commits_by_image[image_key].add(commit_key)
+    return commits_by_image
+
+
+def _index(keys: Keys, get_value: Callable[[DeploymentIdentity], str]) -> defaultdict[str, set[str]]:
+    """Map each non-empty value to the keys of the deployments that have it."""
+    index = defaultdict(set)
+    for deployment, key in keys.items():
+        if value := get_value(deployment):
+            index[value].add(key)
+    return index
+
+
+def _get_only(values: Iterable[str]) -> str:
+    """Return the only value, or "" if there are none or several."""
+    candidates = list(values)
+    return candidates[0] if len(candidates) == 1 else ""
+
+
+def _get_immutable_id(deployment: DeploymentIdentity) -> str:
+    return deployment.immutable_id
+
+
+def _get_version_number(deployment: DeploymentIdentity) -> str:
+    return deployment.version_number

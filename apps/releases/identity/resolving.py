@@ -1,0 +1,345 @@
+"""Finds releases by any of their names: ID, commit hash, image digest, version or provider reference."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from apps.core.exceptions import InvalidInputError
+from apps.deployments.models import Deployment, Release
+from apps.deployments.versions import SHORT_COMMIT_LENGTH, get_commit_hash, is_same_commit, list_spellings
+from apps.releases.identity.names import IMAGE_ID_RE, ReleaseName, parse_name
+
+MAX_LISTED_CANDIDATES = 5
+CANDIDATE_HASH_LENGTH = 12
+COUNTER_RE = re.compile(r"v?\d+")  # a revision or release number, which each environment counts for itself
+NUMERIC_PREFIX_RE = re.compile(r"[\d.]+")
+
+
+@dataclass(frozen=True)
+class Resolution:
+    """The deployments that a name refers to, each list latest first."""
+
+    name: ReleaseName
+    matches: Sequence[Deployment] = ()  # it identifies these
+    possible: Sequence[Deployment] = ()  # it may mean these, or it has the moving label that they had
+    other_builds: Sequence[Deployment] = ()  # it would identify these, but for its digest
+
+    @property
+    def candidates(self) -> list[Deployment]:
+        """The deployments that the name identifies or may mean."""
+        return [*self.matches, *self.possible]
+
+
+def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
+    """Return those of `deployments` that `name` refers to, latest first. An exact name wins over other spellings."""
+    name = name.strip()
+    if not name or not name.isprintable():
+        return []
+
+    # Try exact matches first: an ID, then a reference or version.
+    ids = _parse_uuids(name)
+    conditions = [Q(pk__in=ids) | Q(release__in=ids)]
+    if not get_commit_hash(name):  # a hash is matched by commit below
+        conditions.append(Q(reference=name) | Q(version=name) | Q(immutable_id=name))
+    latest_first = deployments.select_related("release").order_by("-deployed_at", "-pk")
+    for condition in conditions:
+        if matches := list(latest_first.filter(condition)):
+            return matches
+
+    # Then try other spellings, and finally aliases and the IDs of merged duplicates.
+    if matches := _find_by_other_spelling(deployments, name):
+        return matches
+    return list(latest_first.filter(Q(aliases__contains=[name]) | Q(merged_ids__overlap=ids)))
+
+
+def _find_by_other_spelling(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
+    """Return the deployments that match the parsed name, as "1.2.0" matches "refs/tags/v1.2.0"."""
+    resolution = resolve(deployments, parse_name(name))
+    if resolution.matches or resolution.name.digest:  # an image digest must match exactly, so it has no fallback
+        return list(resolution.matches)
+    # A reusable tag such as "latest" never identifies one release, so return the deployments that have had it.
+    return [row for row in resolution.possible if resolution.name.has_same_label(parse_name(row.version))]
+
+
+def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id: UUID | None = None) -> Resolution:
+    """Find the deployments that `name` refers to: by image digest, else by commit, version or provider reference.
+
+    The result has definite `matches`, `possible` ones, and `other_builds`: the same code in a different image.
+    `environment_id` is where environment-specific names, such as revision numbers, are looked up. One query.
+    """
+    candidates = _load_candidates(deployments, name)
+    same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.digest)]
+    if same_image:
+        return Resolution(name, matches=same_image)
+
+    candidates = [candidate for candidate in candidates if not _has_other_commit(name, candidate)]
+    matches = _select_matches(name, candidates, environment_id)
+    is_commit_known = any(match.commit for match in matches)
+    possible = [
+        candidate
+        for candidate in candidates
+        if candidate not in matches and _may_match(name, candidate, environment_id, is_commit_known=is_commit_known)
+    ]
+
+    # No candidate has the name's digest, or the function would have returned above. So any known digest differs.
+    def is_other_image(candidate: _Candidate) -> bool:
+        return bool(name.digest and candidate.digest)
+
+    return Resolution(
+        name,
+        matches=[match.deployment for match in matches if not is_other_image(match)],
+        possible=[candidate.deployment for candidate in possible if not is_other_image(candidate)],
+        other_builds=[match.deployment for match in matches if is_other_image(match)],
+    )
+
+
+def get_commit(deployment: Deployment) -> str:
+    """Return the commit of the deployment's release, falling back to the deployment's own, or "" if unknown."""
+    release = deployment.release if deployment.is_linked else None  # until it is relinked, `release` may be stale
+    if release and release.commit:
+        return release.commit
+    return deployment.commit.lower()
+
+
+def get_digest(deployment: Deployment) -> str:
+    """Return the deployment's image digest, or else that of its release, or ""."""
+    release = deployment.release if deployment.is_linked else None
+    return deployment.image_digest or (release.image_digest if release else "")
+
+
+def resolve_commit(service_id: UUID, name: ReleaseName) -> str:
+    """Return the commit hash that a name stands for, or "" if it is unknown or ambiguous."""
+    if name.commit_hash:
+        is_ambiguous = bool(list_commit_candidates(service_id, name.commit_hash))  # empty unless several commits match
+        return "" if is_ambiguous else name.commit_hash
+    resolution = resolve(Deployment.objects.filter(service=service_id), name)
+    commits = {get_commit(match) for match in resolution.matches}
+    return commits.pop() if len(commits) == 1 else ""
+
+
+def list_commit_candidates(service_id: UUID, commit: str) -> list[Release]:
+    """Return one release for each commit that an ambiguous abbreviated hash matches. Empty if it is not ambiguous."""
+    if not commit:
+        return []
+    matches = list(Release.objects.filter(service=service_id, commit__startswith=commit.lower()))
+    releases_by_commit = {}
+    for match in matches:
+        # One commit may be stored both abbreviated and in full. Count only its longest form.
+        abbreviates_another = any(_extends(other, match) for other in matches)
+        if not abbreviates_another:
+            releases_by_commit[match.commit] = match
+    if len(releases_by_commit) < 2:
+        return []
+    return sorted(releases_by_commit.values(), key=lambda release: release.commit)
+
+
+def describe_ambiguity(name: str, candidates: Sequence[Release]) -> str:
+    """Return a sentence that lists the releases that `name` could mean."""
+    hash_length = max(CANDIDATE_HASH_LENGTH, len(name) + 1)  # always longer than the ambiguous abbreviation
+    labels = [
+        f"{release.version} ({_get_content_name(release, candidates, hash_length)})"
+        for release in candidates[:MAX_LISTED_CANDIDATES]
+    ]
+    omitted = len(candidates) - len(labels)
+    listing = ", ".join(labels)
+    if omitted:
+        listing += f" and {omitted} more"
+    return f"{name} matches more than one release: {listing}."
+
+
+def build_ambiguity_error(
+    name: str, candidates: Sequence[Release], *, advice: str, field: str | None = None
+) -> InvalidInputError:
+    """Return the error for an ambiguous name. Its `candidates` are the IDs of the releases."""
+    return InvalidInputError(
+        f"{describe_ambiguity(name, candidates)} {advice}",
+        code="ambiguous",
+        field=field,
+        candidates=[str(release.pk) for release in candidates[:MAX_LISTED_CANDIDATES]],
+    )
+
+
+def list_releases(deployments: Sequence[Deployment]) -> list[Release]:
+    """Return the distinct releases of these deployments, in order."""
+    return list(dict.fromkeys(deployment.release for deployment in deployments if deployment.release))
+
+
+@dataclass(frozen=True, eq=False)
+class _Candidate:
+    """A deployment with its parsed version."""
+
+    deployment: Deployment
+    name: ReleaseName
+    commit: str
+    digest: str
+
+
+def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> list[_Candidate]:
+    """Load the deployments that loosely match any part of the name. The caller does the exact comparison."""
+    if not name.text.isprintable() or not name.commit.isprintable():  # Postgres rejects a NUL character, for example
+        return []
+
+    # The provider may know the deployment by the full name ("app:v1") or by its tag or branch alone ("v1").
+    references = {text for text in (name.text, name.label) if text}
+    condition = Q(reference__in=references) | Q(immutable_id__in=references) | Q(aliases__overlap=list(references))
+    if name.label:
+        condition |= _build_label_filter(name)
+    for commit in name.list_commits():
+        prefix = commit[:SHORT_COMMIT_LENGTH]
+        condition |= (
+            Q(commit__istartswith=prefix) | Q(release__commit__startswith=prefix) | Q(version__icontains=prefix)
+        )
+    if name.digest or IMAGE_ID_RE.fullmatch(name.text.lower()):
+        digest = name.digest or f":{name.text.lower()}"  # a bare image ID follows the colon in "sha256:…"
+        condition |= Q(image_digest__contains=digest) | Q(release__image_digest__contains=digest)
+
+    rows = deployments.filter(condition).select_related("release").order_by("-deployed_at", "-pk")
+    return [_Candidate(row, parse_name(row.version), get_commit(row), get_digest(row)) for row in rows]
+
+
+def _build_label_filter(name: ReleaseName) -> Q:
+    """Return a loose filter for deployments whose version may be another spelling of the name's tag or branch."""
+    if numeric_prefix := NUMERIC_PREFIX_RE.match(name.number):  # such as "1.2.0" in "1.2.0-rc.1"
+        common_text = numeric_prefix.group()
+    else:
+        common_text = min(list_spellings(name.label), key=len)
+    has_label = Q(version__contains=common_text)
+    if _is_commit_hash(name.commit):
+        # A label such as "latest" may be on every deployment. Skip those with a hash, which are matched by commit.
+        has_commit_hash = Q(commit__iregex=f"^[0-9a-f]{{{SHORT_COMMIT_LENGTH},}}$")
+        return has_label & ~has_commit_hash
+    return has_label
+
+
+def _is_commit_hash(commit: str) -> bool:
+    """Return True for a hash, and False for a placeholder such as "unknown"."""
+    return bool(get_commit_hash(version="", commit=commit))
+
+
+def _has_other_commit(name: ReleaseName, candidate: _Candidate) -> bool:
+    """Return True if both commits are known and differ."""
+    if not name.commit or not candidate.commit:
+        return False
+    if _is_commit_hash(candidate.commit) and not _is_commit_hash(name.commit):
+        return False  # a placeholder such as "unknown" does not rule out a deployment that has a real hash
+    return not is_same_commit(name.commit, candidate.commit)
+
+
+def _select_matches(
+    name: ReleaseName, candidates: Sequence[_Candidate], environment_id: UUID | None
+) -> list[_Candidate]:
+    """Return the candidates with the name's version, provider reference or commit, in their original order."""
+    same_version = {
+        candidate
+        for candidate in candidates
+        if _has_same_version(name, candidate) or _has_reference(name, candidate, environment_id)
+    }
+    same_commit: set[_Candidate] = set()
+    if not name.is_modified:  # a dirty working tree or a moved tag is not exactly the commit that it names
+        same_commit = {candidate for candidate in candidates if _has_same_commit(name, candidate)}
+    # One commit can be released under several version numbers. If the name picks one of them, drop the others.
+    names_version_of_commit = bool(name.number) and not same_commit.isdisjoint(same_version)
+    if names_version_of_commit:
+        same_commit = {build for build in same_commit if not build.name.number or name.has_same_number(build.name)}
+
+    matches = same_version | same_commit
+    if not matches:  # fall back to treating "1.2.0+45" and "1.2.0" as the same version
+        matches = {candidate for candidate in candidates if _differs_only_in_metadata(name, candidate)}
+    return [candidate for candidate in candidates if candidate in matches]
+
+
+def _has_same_version(name: ReleaseName, candidate: _Candidate) -> bool:
+    is_equally_modified = name.is_modified == candidate.name.is_modified
+    return name.has_fixed_label and is_equally_modified and name.has_same_label(candidate.name)
+
+
+def _has_same_commit(name: ReleaseName, candidate: _Candidate) -> bool:
+    """Return True if the release name refers to the candidate deployment's commit."""
+    if candidate.commit:
+        return name.has_commit(candidate.commit)
+    # No commit was recorded, so look for a hash in the candidate's version, such as "build-1a2b3c4".
+    if candidate.name.is_modified:  # a dirty working tree or a moved tag makes that hash unreliable
+        return False
+    hex_tokens = list(candidate.name.hashes)
+    if not name.commit_hash:
+        # The name's own commit is only a guess too, so ignore tokens such as "20260131", which may be a shared date.
+        hex_tokens = [token for token in hex_tokens if not token.isdecimal()]
+    return any(name.has_commit(token) for token in hex_tokens)
+
+
+def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
+    """Return True if the name is one of the hosting provider's identifiers for the deployment, or an alias of it."""
+    deployment = candidate.deployment
+    references = {text for text in (deployment.reference, deployment.immutable_id) if text}
+    spellings = [name.text]
+    if name.has_fixed_label:  # a tag such as "v1.2.0" that, unlike "latest", is not reused for later releases
+        references.update(deployment.aliases)
+        spellings.append(name.label)
+    if not any(spelling in references for spelling in spellings):
+        return False
+
+    # The name is also the deployment's version, so leave the decision to the rules for versions.
+    if name.has_same_label(candidate.name):
+        return False
+    if not COUNTER_RE.fullmatch(name.label):
+        return True
+
+    # A plain number such as "v42" is a revision number, which each environment counts separately.
+    is_same_environment = environment_id is None or environment_id == deployment.environment_id
+    could_mean_version = bool(COUNTER_RE.fullmatch(candidate.name.label))  # the versions are plain numbers too
+    return is_same_environment and not could_mean_version
+
+
+def _differs_only_in_metadata(name: ReleaseName, candidate: _Candidate) -> bool:
+    """Return True if the versions differ only in build metadata, as "1.2.0+45" and "1.2.0" do."""
+    if name.is_modified or candidate.name.is_modified:  # a dirty working tree or a moved tag
+        return False
+    # In "1.2.0+1a2b3c4", the metadata is a commit hash. Digits alone may be a date instead.
+    name_contains_hash = any(not token.isdecimal() for token in name.hashes)
+    # This is called only if no candidate matched by commit, so if both have a commit, they differ.
+    is_different_commit = bool(candidate.commit) and name_contains_hash
+    return name.has_same_number(candidate.name) and not is_different_commit
+
+
+def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None, *, is_commit_known: bool) -> bool:
+    """Return True if the release name could mean this deployment, which is not one of its definite matches.
+
+    `is_commit_known` is True if one of the definite matches has a commit.
+    """
+    if name.is_modified and _has_same_commit(name, candidate):  # modified: a dirty working tree or a moved tag
+        return True
+    if name.has_same_label(candidate.name):  # the same tag or branch
+        if name.has_fixed_label:  # such as "v1.2.0", which means the same release everywhere
+            return True
+        # A reused name such as "main" counts in another environment only if there is no commit to go by.
+        is_same_environment = environment_id is None or environment_id == candidate.deployment.environment_id
+        return is_same_environment or not name.commit_hash
+    # An equal version number is weak evidence, used only if the commits cannot be compared.
+    can_compare_commits = is_commit_known and bool(candidate.commit)
+    return name.has_same_number(candidate.name) and not can_compare_commits
+
+
+def _extends(release: Release, other: Release) -> bool:
+    return release.commit != other.commit and release.commit.startswith(other.commit)
+
+
+def _get_content_name(release: Release, candidates: Sequence[Release], hash_length: int) -> str:
+    """Return the shortest name that tells the release from the other candidates."""
+    other_commits = [other.commit for other in candidates if other != release]
+    if not release.commit or release.commit in other_commits:  # its commit does not distinguish it
+        return release.image_digest or str(release.pk)
+    short_hash = release.commit[:hash_length]
+    is_ambiguous = any(commit.startswith(short_hash) for commit in other_commits)
+    return release.commit if is_ambiguous else short_hash
+
+
+def _parse_uuids(text: str) -> list[UUID]:
+    try:
+        return [UUID(text)]
+    except ValueError:
+        return []

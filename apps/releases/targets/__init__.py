@@ -1,0 +1,1 @@
+"""Rollback targets: which earlier deployments are eligible and still available."""

@@ -1,0 +1,394 @@
+"""Rollback targets: lists an environment's candidates and resolves a target from user input."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
+
+from django.db.models import Q, QuerySet
+from django.utils import timezone
+from django.utils.text import capfirst
+
+from apps.accounts.visibility import Visibility
+from apps.core.exceptions import InvalidInputError
+from apps.deployments.image_models import ImageReport, ImageState
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
+from apps.incidents.suspects import suspected_rollout
+from apps.releases import verdicts
+from apps.releases.targets.availability import (
+    IS_UNAVAILABLE,
+    Availability,
+    apply_image_report,
+    get_stored_availability,
+)
+from apps.releases.targets.eligibility import (
+    VERDICT_STATUSES,
+    Eligibility,
+    TargetStatus,
+    annotate_eligibility,
+    filter_default_targets,
+    get_eligibility,
+)
+from apps.releases.targets.fitness import FitnessContext, FitnessResult, run_fitness_tests
+from apps.releases.targets.identifiers import get_by_identifier
+from apps.releases.targets.staleness import annotate_releases_behind, describe_staleness
+from apps.releases.tracking.host import UNFIT_KEY, HostReport, fetch_host_report, is_unfit
+from apps.releases.verdicts import Verdict
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+
+MAX_RECENT_TARGETS = 20
+MIN_ELIGIBLE_TARGETS = 2  # the default and an alternative
+MAX_ELIGIBLE_TARGETS = 5  # from beyond the recent ones
+
+
+@dataclass(frozen=True)
+class Target:
+    """A candidate rollback target: its four fitness tests, its age, and whether the host can still serve it."""
+
+    deployment: Deployment
+    eligibility: Eligibility
+    tests: tuple[FitnessResult, ...]
+    age: timedelta
+    is_live: bool
+    availability: Availability
+    page: str = ""  # URL of its page at the provider
+    is_stuck: bool = False
+    undoes_rollout: bool = False  # it still serves, and a rollback to it undoes a stuck upgrade
+    verdict: Verdict | None = None  # why its release must not be used
+    is_configuration_only: bool = False  # it runs the same code as the release that it would replace
+    is_newer: bool = False  # deployed after the live release
+    may_have_served: bool = False  # the host lists it, and it may have served healthily before the live release
+
+    @property
+    def usable(self) -> bool | None:
+        """Whether it can be served again, or None if that is unknown."""
+        return self.availability.usable
+
+    @property
+    def usable_reason(self) -> str:
+        return self.availability.reason
+
+    @property
+    def checked_at(self) -> datetime | None:
+        return self.availability.checked_at
+
+    @property
+    def is_eligible(self) -> bool:
+        """Whether it can be the default target."""
+        return self.is_eligible_if_available and self.usable is not False
+
+    @property
+    def is_eligible_if_available(self) -> bool:
+        """Whether this could be the default rollback target, provided that the host can still serve it."""
+        return self.eligibility.is_eligible and self._is_suitable
+
+    @property
+    def is_fallback(self) -> bool:
+        """Whether a form may preselect it, with its label, if no release is eligible."""
+        if not self.may_have_served or self.usable is False:
+            return False
+        return self.eligibility.status == TargetStatus.NO_EVIDENCE and self._is_suitable
+
+    @property
+    def _is_suitable(self) -> bool:
+        """Whether rolling back to it would restore earlier code, and it fails none of the tests for a target."""
+        if self.is_stuck or self.is_newer:  # its own rollout is stuck, or it is newer than the live release
+            return False
+        # Rolling back to the code that is already live helps only if that cancels another release's stuck rollout.
+        runs_live_code = self.is_live or self.is_configuration_only
+        if runs_live_code and not self.undoes_rollout:
+            return False
+        has_failed_test = any(test.result is False for test in self.tests)  # None means unknown
+        return not has_failed_test
+
+    @property
+    def known_good(self) -> bool:
+        """Whether it is eligible, and verified or marked as good."""
+        return self.is_eligible and self.eligibility.is_known_good
+
+    @property
+    def staleness(self) -> str:
+        """A warning if it is weeks or many releases old, or ""."""
+        return "" if self.is_live else describe_staleness(self.deployment)
+
+    @property
+    def rejection_reason(self) -> str:
+        """The first reason why this deployment cannot be the default rollback target, or ""."""
+        if self.is_stuck:
+            return "Rollout is stuck."
+        # Rolling back to the live release makes sense only to cancel a newer release's stuck rollout.
+        if self.is_live and not self.undoes_rollout:
+            return "Currently live."
+        if self.usable is False:
+            return self.usable_reason
+        for test in self.tests:
+            if test.result is False:
+                return test.reason
+        if self.is_eligible:
+            return ""
+        if self.is_configuration_only:
+            return "Same code as the current release."
+        if self.is_newer:
+            return "Newer than the live release."
+        return self.eligibility.reason
+
+    @property
+    def verdict_text(self) -> str:
+        """The verdict as a sentence, or ""."""
+        return f"{capfirst(self.verdict.describe(self.deployment.environment_id))}." if self.verdict else ""
+
+    @property
+    def state(self) -> str:
+        """The state of its availability indicator."""
+        return self.availability.state
+
+    @property
+    def needs_reason(self) -> bool:
+        """Whether a proposal that selects it must give a reason."""
+        return bool(self.verdict) or self.availability.is_image_missing
+
+
+class HostAvailability(NamedTuple):
+    """Whether the hosting provider can still serve a deployment. `usable` is None if that is unknown."""
+
+    usable: bool | None
+    reason: str
+
+
+def list_targets(
+    environment: Environment,
+    before: datetime | None = None,
+    *,
+    query_host: bool = True,
+    visibility: Visibility | None = None,
+    allow_unverified: bool = True,
+) -> list[Target]:
+    """Return the recent deployments as possible rollback targets, latest first. Add older ones if too few qualify.
+
+    - `before`: when the issue began.
+    - `query_host`: ask the hosting provider what it can serve (2.5 s timeout, cached for 5 s), not only stored results.
+    - `visibility`: the environments that may be named when explaining why a release is ruled out.
+    - `allow_unverified`: deployments that are not known to be good also qualify.
+    """
+    host_report = fetch_host_report(environment) if query_host else None
+    visibility = visibility or Visibility(environments=frozenset({environment.pk}))
+    newest_first = environment.deployments.order_by("-deployed_at", "-pk")
+    targets = _load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility)
+    if allow_unverified:
+        eligible_targets = [target for target in targets if target.is_eligible]
+    else:
+        eligible_targets = [target for target in targets if target.known_good]
+    has_loaded_all = len(targets) < MAX_RECENT_TARGETS
+    if has_loaded_all or len(eligible_targets) >= MIN_ELIGIBLE_TARGETS:
+        return targets
+
+    # Add a few older eligible deployments, and the live one if it is not among the latest.
+    older = newest_first.exclude(pk__in=[target.deployment.pk for target in targets])
+    before_issue = older.filter(deployed_at__lt=before) if before else older
+    older_eligible = filter_default_targets(before_issue.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
+    older_eligible_ids = older_eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]
+    selection = older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
+    return targets + _load_targets(environment, selection, before, host_report, visibility)
+
+
+def _load_targets(
+    environment: Environment,
+    selection: QuerySet[Deployment],
+    issue_started_at: datetime | None,
+    host_report: HostReport | None,
+    visibility: Visibility,
+) -> list[Target]:
+    """Assess each selected deployment as a rollback target."""
+    deployments = list(annotate_releases_behind(annotate_eligibility(selection)))
+    # Load where each release was rolled back or marked bad (its verdict), hiding environments outside `visibility`.
+    ruled_out = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
+    full_verdicts = verdicts.get_deployment_verdicts(ruled_out)
+    visible_verdicts = {pk: verdict.redact(visibility) for pk, verdict in full_verdicts.items()}
+    # Reuse the live deployment if it is already loaded, which saves a query.
+    loaded_live = next((row for row in deployments if row.pk == environment.live_id), None)
+    live = loaded_live or environment.live
+
+    targets = []
+    for deployment in deployments:
+        verdict = visible_verdicts.get(deployment.pk)
+        context = FitnessContext(get_eligibility(deployment), issue_started_at, host_report, verdict)
+        targets.append(_build_target(deployment, environment, live, context))
+    return targets
+
+
+def select_default(targets: Iterable[Target]) -> Target | None:
+    """Return the default target among the result of `list_targets`, or None.
+
+    One whose image was last seen missing comes last, also when that result is too old to make it unavailable.
+    """
+    eligible = [target for target in targets if target.is_eligible]
+    return min(eligible, key=lambda target: target.deployment.had_missing_image, default=None)
+
+
+def select_for_proposal(targets: Sequence[Target]) -> Target | None:
+    """Return the default target or, without one, the latest fallback. The caller must show its status."""
+    return select_default(targets) or next((target for target in targets if target.is_fallback), None)
+
+
+def resolve_target(
+    environment: Environment,
+    text: str | None,
+    before: datetime | None = None,
+    *,
+    query_host: bool = True,
+    kind: str = "rollback",
+    allow_unverified: bool = True,
+    allow_fallback: bool = False,
+) -> Deployment:
+    """Return the environment's deployment that `text` (an ID, reference, version, commit or digest) identifies.
+
+    Without `text`, return the default target. Raises InvalidInputError if there is no match or several.
+
+    - `before`: when the issue began. The default target is older.
+    - `query_host`: call the hosting provider. Pass False inside a transaction.
+    - `allow_unverified`: the default need not be known to be good. Automatic rollbacks pass False.
+    - `allow_fallback`: as a last resort, accept a deployment with no evidence of health. The user must be shown that.
+    """
+    if text and text.strip():
+        return get_by_identifier(environment, text.strip(), query_host=query_host)
+    if kind == "forward":
+        raise InvalidInputError("Select the release to roll forward to.", field="target")
+    targets = list_targets(environment, before, query_host=query_host, allow_unverified=allow_unverified)
+    allowed_targets = targets if allow_unverified else [target for target in targets if target.known_good]
+    default = select_for_proposal(allowed_targets) if allow_fallback else select_default(allowed_targets)
+    if default:
+        return default.deployment
+    advice = "Select a target, or mark a deployment as known good."
+    details: dict[str, Any] = {}
+    if fallback := select_for_proposal(allowed_targets):  # suggest what `allow_fallback` would have selected
+        version = fallback.deployment.version
+        advice = f"To use {version} anyway, specify it as the target."
+        details["fallback"] = {"id": str(fallback.deployment.pk), "version": version}
+    message = f"{explain_no_target(targets)} {advice}"
+    raise InvalidInputError(message, code="no_known_good_target", field="target", **details)
+
+
+def _select_most_likely(targets: Iterable[Target]) -> Target | None:
+    """Return the target that a user would most likely expect, to explain why it cannot be used."""
+    not_running = [target for target in targets if not (target.is_live or target.is_stuck)]
+    # Ignore releases newer than the live one, unless there is a verdict (rolled back or marked bad) to report.
+    relevant = [target for target in not_running if target.verdict or not target.is_newer]
+    if default := select_default(relevant):
+        return default
+    # Otherwise take the latest, which comes first, preferring one whose health is known.
+    with_evidence = [target for target in relevant if target.eligibility.status != TargetStatus.NO_EVIDENCE]
+    if with_evidence:
+        return with_evidence[0]
+    return relevant[0] if relevant else None
+
+
+def explain_no_target(targets: Iterable[Target]) -> str:
+    """Return a message that no target is known good, with the reason why the most likely one is not."""
+    target = _select_most_likely(targets)
+    if target is None:
+        return "No earlier known good deployment found."
+    version = target.deployment.version
+    if target.is_eligible:  # an eligible target is passed over only if the caller requires a verified one
+        detail = f"{version} is unverified, so automatic rollbacks do not use it."
+    elif target.verdict:  # its release was rolled back or marked bad
+        detail = describe_verdict(target.deployment, target.verdict)
+    elif target.is_configuration_only:
+        detail = f"The other deployment of {version} has the same code, so it changes only the configuration."
+    else:
+        detail = f"{version}: {target.rejection_reason}"
+    return f"No earlier known good deployment found. {detail}"
+
+
+def describe_verdict(deployment: Deployment, verdict: Verdict) -> str:
+    """Return a sentence that names the rollback or the mark, and its environment if that is another one."""
+    return f"{deployment.version} was {verdict.describe(deployment.environment_id)}."
+
+
+def check_availability(deployment: Deployment, host_report: HostReport | None) -> HostAvailability:
+    """Return whether the hosting provider can still serve the deployment (None if unknown), and why.
+
+    Its images are not considered; see `availability.apply_image_report`.
+    """
+    if host_report is None:
+        return HostAvailability(None, "No hosting connection can check availability.")
+    if host_report.problem:
+        return HostAvailability(None, host_report.problem)
+    hosted = host_report.find(deployment)
+    if hosted:
+        expiry_note = f" (expires {hosted.expires_at:%-d %b %Y})" if hosted.expires_at else ""
+        if hosted.ready:
+            return HostAvailability(True, f"Available on {host_report.host}{expiry_note}.")
+        return HostAvailability(False, f"{host_report.host} reports that this deployment is not ready.")
+    # The provider's list may be truncated, so absence proves something only if the list reaches back far enough.
+    if host_report.is_complete_since(deployment.deployed_at):
+        return HostAvailability(False, f"{host_report.host} no longer lists this deployment as ready.")
+    return HostAvailability(None, f"Older than the deployments listed by {host_report.host}.")
+
+
+def _get_availability(deployment: Deployment, host_report: HostReport | None) -> Availability:
+    """Return whether the hosting provider can still serve the deployment, and its container images still exist.
+
+    Without a successful `host_report` from the provider, return the stored result of the last check.
+    """
+    if host_report is None or host_report.problem:
+        return get_stored_availability(deployment)
+    usable, reason = check_availability(deployment, host_report)
+    if usable is None and deployment.usable is False:  # an inconclusive report does not erase an earlier finding
+        return get_stored_availability(deployment)
+    image_report = deployment.image_report
+    hosted = host_report.find(deployment)
+    if image_report is None and hosted and hosted.images:
+        # The deployment has images, but they have not been looked up in their registries yet.
+        image_report = ImageReport(ImageState.PENDING)
+    return apply_image_report(Availability(usable, reason, host_report.fetched_at), image_report)
+
+
+def _build_target(
+    deployment: Deployment, environment: Environment, live: Deployment | None, context: FitnessContext
+) -> Target:
+    """Assess one deployment as a rollback target, relative to the live one and to any stuck rollout."""
+    issue_started_at = context.before
+    hosted = context.host.find(deployment) if context.host else None  # its entry in the hosting provider's list
+    is_live = deployment.pk == environment.live_id
+    return Target(
+        deployment=deployment,
+        eligibility=context.eligibility,
+        tests=run_fitness_tests(deployment, context),
+        age=timezone.now() - deployment.deployed_at,
+        is_live=is_live,
+        availability=_get_availability(deployment, context.host),
+        page=hosted.page if hosted else "",
+        is_stuck=deployment == environment.stuck_release,
+        # While a newer release is stuck rolling out, a rollback to the live one cancels that rollout.
+        undoes_rollout=is_live and suspected_rollout(environment, issue_started_at) is not None,
+        verdict=context.verdict,
+        # It has the code of the release that it would replace: the live one, or a newer one whose rollout is stuck.
+        is_configuration_only=deployment.has_same_release(live)
+        or deployment.has_same_release(environment.stuck_upgrade),
+        is_newer=live is not None and deployment.deployed_at > live.deployed_at,
+        may_have_served=_may_have_served(deployment, environment, hosted),
+    )
+
+
+def _may_have_served(deployment: Deployment, environment: Environment, hosted: HostedDeployment | None) -> bool:
+    """Return True if the deployment may once have served healthily, as far as the hosting provider knows.
+
+    `hosted` is its entry in the provider's current list. Without one, the result of the last poll is used.
+    """
+    if environment.live_id is None:  # the live release is unknown, so any deployment could be the bad one
+        return False
+    if not deployment.confirmed:  # the provider has never listed it
+        return False
+    if hosted:
+        return not is_unfit(hosted)  # unfit: it never served, or was never healthy
+    unfit_at_last_poll = environment.host_report.get(UNFIT_KEY, ())
+    return deployment.reference not in unfit_at_last_poll
+
+
+def find_rollback_target(incident: Incident) -> Target | None:
+    """Return the target that a proposal would default to. One query; calls no provider."""
+    targets = list_targets(incident.environment, incident.started_at, query_host=False)
+    return select_for_proposal(targets)

@@ -1,0 +1,340 @@
+"""Whether a deployment may be the default rollback target. Every page and proposal uses this one definition.
+
+The status is derived in SQL and never stored, so correcting an incident or a mark takes effect at once. The first rule
+that matches decides:
+
+1. An unconfirmed registration is excluded. So is a release with a known-bad mark or a rollback; see `verdicts`.
+2. So is an incident's cause, or a release that failed verification or looked faulty in an inconclusive one, unless a
+   user marked it as good afterwards. `good` in a registration overrides none of these: it precedes the evidence.
+3. A deployment that is verified, or marked as good, is known good. It stays so while it is verified again.
+4. One that was live for a whole verification window without an incident is eligible, but unverified.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any
+from uuid import UUID
+
+from django.contrib.postgres.fields import ArrayField
+from django.db import models
+from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, Value, When
+from django.db.models.functions import Cast, Coalesce, JSONObject, Now
+from django.db.models.lookups import GreaterThan, In
+
+from apps.accounts.scopes import Scope
+from apps.accounts.visibility import Visibility
+from apps.core.database_functions import database_function
+from apps.deployments import events
+from apps.deployments.environment_kinds import non_production_filter
+from apps.deployments.history_models import LivePeriod
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
+from apps.incidents.release_evidence import get_causes, list_impacts
+from apps.releases.targets.availability import IS_UNAVAILABLE
+from apps.releases.tracking.host import UNFIT_KEY
+from apps.releases.verdicts import build_has_verdict_filter
+from apps.timeline.event_kinds import EventKind
+from apps.timeline.models import Event
+
+MAX_TARGET_CANDIDATES = 10_000
+NEVER = datetime(1970, 1, 1, tzinfo=UTC)
+MAY_BE_KNOWN_GOOD = Q(good=True) | HAS_PASSED_VERIFICATION  # unless it is excluded
+SKIPPED_PREVIEW_REVIEW = Q(preview_reviewed=False)  # NULL only means that no review was recorded
+
+
+class TargetStatus(models.TextChoices):
+    """Why a deployment may or may not be the default rollback target."""
+
+    VERIFIED = "verified", "Verified"
+    MARKED_GOOD = "marked_good", "Marked as good"
+    UNVERIFIED = "unverified", "Unverified"
+    NO_EVIDENCE = "no_evidence", "Not known good"
+    POSSIBLY_FAULTY = "possibly_faulty", "Possibly faulty"
+    VERIFICATION_FAILED = "verification_failed", "Failed verification"
+    INCIDENT_CAUSE = "incident_cause", "Caused an incident"
+    ROLLED_BACK = "rolled_back", "Rolled back"
+    KNOWN_BAD = "known_bad", "Known bad"
+    UNCONFIRMED = "unconfirmed", "Unconfirmed"
+
+
+KNOWN_GOOD_STATUSES = (TargetStatus.VERIFIED, TargetStatus.MARKED_GOOD)
+ELIGIBLE_STATUSES = (*KNOWN_GOOD_STATUSES, TargetStatus.UNVERIFIED)
+VERDICT_STATUSES = (TargetStatus.ROLLED_BACK, TargetStatus.KNOWN_BAD)
+FAULTY_STATUSES = (*VERDICT_STATUSES, TargetStatus.INCIDENT_CAUSE, TargetStatus.VERIFICATION_FAILED)
+REASONS = {
+    TargetStatus.VERIFIED: "Verified after it went live.",
+    TargetStatus.MARKED_GOOD: "Marked as known good.",
+    TargetStatus.UNVERIFIED: "Unverified, but it served a whole verification window without an incident.",
+    TargetStatus.NO_EVIDENCE: "Not verified or marked as known good, and not seen live for an incident-free window.",
+    TargetStatus.POSSIBLY_FAULTY: "This release showed signs of a fault in a verification that was inconclusive.",
+    TargetStatus.VERIFICATION_FAILED: "This release failed verification.",
+    TargetStatus.INCIDENT_CAUSE: "This release was named as the cause of {incident}.",
+    TargetStatus.ROLLED_BACK: "This release was rolled back.",
+    TargetStatus.KNOWN_BAD: "This release is marked as known bad.",
+    TargetStatus.UNCONFIRMED: "Registered, but the hosting provider does not list it.",
+}
+
+
+@dataclass(frozen=True)
+class CausedIncident:
+    """The incident that names a deployment as its cause. `scope` is its primary environment, which decides access."""
+
+    number: int
+    scope: Scope
+
+
+@dataclass(frozen=True)
+class Eligibility:
+    """A deployment's status as a rollback target."""
+
+    status: TargetStatus
+    incident: CausedIncident | None = None
+    coverage: str = ""  # what the verification covered, if the status is `VERIFIED` and that is known
+
+    @property
+    def label(self) -> str:
+        """The status for display, such as "Verified: home page only"."""
+        return add_coverage(self.status.label, self.coverage)
+
+    @property
+    def reason(self) -> str:
+        """The explanation for everyone who may see the release. It names no incident and no other environment."""
+        if self.coverage:
+            return f"Verified after it went live: {self.coverage}."
+        return REASONS[self.status].format(incident="an incident")
+
+    def describe(self, internal_visibility: Visibility) -> str:
+        """Return the reason, with the incident's number if the viewer has internal access to that incident."""
+        if self.incident and internal_visibility.includes(self.incident.scope):
+            return REASONS[self.status].format(incident=f"INC-{self.incident.number}")
+        return self.reason
+
+    @property
+    def is_eligible(self) -> bool:
+        """Whether it may be the default target of a rollback that a user proposes."""
+        return self.status in ELIGIBLE_STATUSES
+
+    @property
+    def is_known_good(self) -> bool:
+        """Whether it is verified or marked as good, which an automatic rollback requires."""
+        return self.status in KNOWN_GOOD_STATUSES
+
+    @property
+    def is_excluded(self) -> bool:
+        """Whether there is evidence against it."""
+        return not self.is_eligible and self.status != TargetStatus.NO_EVIDENCE
+
+
+class _EqualsAny(Func):
+    """`value = ANY(array)`, which can use an index on `value`."""
+
+    template = "%(expressions)s)"
+    arg_joiner = " = ANY("
+    output_field = models.BooleanField()
+
+
+class _FirstEligible(Subquery):
+    """The first `candidate_id` of an ordered, sliced queryset whose `is_eligible` is true.
+
+    Because of the slice, Postgres computes `is_eligible` after sorting, and only up to the first match. As a filter,
+    it would be computed for every row whenever the planner prefers a sort to the index.
+    """
+
+    template = "(SELECT candidate_id FROM (%(subquery)s) AS candidates WHERE is_eligible LIMIT 1)"
+
+
+def annotate_eligibility(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
+    """Annotate the deployments so that `get_eligibility` needs no query."""
+    return deployments.annotate(target_status=_build_status(), caused_incident=_build_caused_incident())
+
+
+def get_eligibility(deployment: Deployment) -> Eligibility:
+    """Return the deployment's status. One query, unless it was loaded with `annotate_eligibility`."""
+    row: Any = deployment
+    if not hasattr(row, "target_status"):
+        row = annotate_eligibility(Deployment.objects.only("verification_coverage")).get(pk=deployment.pk)
+    status = TargetStatus(row.target_status)
+    coverage = row.verification_coverage if status == TargetStatus.VERIFIED else ""
+    if row.caused_incident is None:
+        return Eligibility(status, coverage=coverage)
+    scope = Scope(UUID(row.caused_incident["service"]), UUID(row.caused_incident["environment"]))
+    return Eligibility(status, CausedIncident(row.caused_incident["number"], scope), coverage)
+
+
+def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
+    """Filter to the deployments that are fit to be a default target, without comparing them to the live one."""
+    statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES
+    if not allow_unverified:  # a cheap prefilter, so that Postgres need not compute every deployment's status
+        deployments = deployments.filter(MAY_BE_KNOWN_GOOD)
+    deployments = deployments.exclude(SKIPPED_PREVIEW_REVIEW).alias(eligible_status=_build_status.inline())
+    return deployments.filter(eligible_status__in=statuses)
+
+
+def filter_default_targets(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
+    """Filter to the eligible deployments that precede the live one and have other code, newest first."""
+    # These conditions are on the deployment's own environment, whose `live` is the deployment that it now serves.
+    is_newer = Q(live__deployed_at__lt=OuterRef("deployed_at"))
+    is_live_code = Q(live=OuterRef("pk")) | Q(live__release=OuterRef("release"))
+    is_newer_or_live = Exists(Environment.objects.filter(is_newer | is_live_code, pk=OuterRef("environment")))
+    eligible = filter_eligible(deployments.filter(~is_newer_or_live), allow_unverified=allow_unverified)
+    return eligible.order_by("-deployed_at", "-pk")
+
+
+def select_default_target() -> Subquery:
+    """Return a subquery of the ID of an environment's default rollback target, preferring one that is available."""
+    candidates = _filter_earlier_deployments()
+    availability_rank = Case(When(IS_UNAVAILABLE, then=2), When(image_missing_until__isnull=False, then=1), default=0)
+    available_first = candidates.order_by(availability_rank, "-deployed_at", "-pk")
+
+    # The status is expensive, so compute it only for deployments that can qualify.
+    was_seen_live = Q(Exists(LivePeriod.objects.filter(deployment=OuterRef("pk"))))
+    may_qualify = MAY_BE_KNOWN_GOOD | was_seen_live
+    has_eligible_status = In(_build_status.inline(), [status.value for status in ELIGIBLE_STATUSES])
+    is_eligible = Case(When(may_qualify, then=has_eligible_status), default=False)
+    rows = available_first.values(candidate_id=F("pk"), is_eligible=is_eligible)
+    return _FirstEligible(rows[:MAX_TARGET_CANDIDATES], output_field=models.UUIDField())
+
+
+def select_fallback_target(limit: int) -> Subquery:
+    """Return a subquery of the ID of the rollback target to offer an environment when none is eligible.
+
+    Of the `limit` deployments before the live one, that is the newest that is known to be neither good nor bad.
+    """
+    # The hosting provider's last report lists the references that never served, or never did so healthily.
+    unfit_references = Func(
+        OuterRef("host_report"), Value(UNFIT_KEY), function="jsonb_extract_path", output_field=models.JSONField()
+    )
+    is_unfit = Func(unfit_references, F("reference"), function="jsonb_exists", output_field=models.BooleanField())
+    is_neither_good_nor_bad = In(_build_status(), [TargetStatus.NO_EVIDENCE.value])
+    is_fallback = Case(When(is_unfit, then=False), When(IS_UNAVAILABLE, then=False), default=is_neither_good_nor_bad)
+    newest_first = _filter_earlier_deployments().filter(confirmed=True).order_by("-deployed_at", "-pk")
+    rows = newest_first.values(candidate_id=F("pk"), is_eligible=is_fallback)
+    return _FirstEligible(rows[:limit], output_field=models.UUIDField())
+
+
+def _filter_earlier_deployments() -> QuerySet[Deployment]:
+    """Return a subquery of the outer environment's deployments that precede the live one and have other code."""
+    is_newer = Q(deployed_at__gt=OuterRef("live__deployed_at"))
+    is_live_code = Q(pk=OuterRef("live")) | Q(release=OuterRef("live__release"))
+    # CASE treats a comparison with NULL as false, whereas negating it would drop the row.
+    is_candidate = Case(When(is_newer | is_live_code | SKIPPED_PREVIEW_REVIEW, then=False), default=True)
+    return Deployment.objects.filter(is_candidate, environment=OuterRef("pk"))
+
+
+@database_function(Deployment, models.CharField())
+def _build_status() -> Case:
+    """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins."""
+    # A user who marks a deployment as good overrides its earlier incidents and failed verifications.
+    marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
+    has_failed = GreaterThan(_select_failure_time(), marked_good_at)
+    has_adverse_evidence = GreaterThan(_select_adverse_evidence_time(), marked_good_at)
+    has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
+    was_rolled_back_or_marked_bad = build_has_verdict_filter()
+    return Case(
+        When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),  # the hosting provider does not list it
+        When(was_rolled_back_or_marked_bad, then=_build_verdict_status()),
+        When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
+        When(HAS_PASSED_VERIFICATION, then=Value(TargetStatus.VERIFIED.value)),
+        When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
+        When(has_adverse_evidence, then=Value(TargetStatus.POSSIBLY_FAULTY.value)),
+        When(good=True, then=Value(TargetStatus.MARKED_GOOD.value)),
+        # It was never verified, but was live for a whole verification window without an incident.
+        When(Exists(_filter_clean_periods()), then=Value(TargetStatus.UNVERIFIED.value)),
+        default=Value(TargetStatus.NO_EVIDENCE.value),
+    )
+
+
+def _build_verdict_status() -> Case:
+    is_known_bad = Exists(Deployment.objects.filter(_match_same_release(), good=False))
+    return Case(
+        When(is_known_bad, then=Value(TargetStatus.KNOWN_BAD.value)), default=Value(TargetStatus.ROLLED_BACK.value)
+    )
+
+
+@database_function(Deployment, models.JSONField())
+def _build_caused_incident() -> Subquery:
+    """Select the latest incident that names this very deployment."""
+    causes = get_causes().filter(suspect=OuterRef("pk"))
+    fields = JSONObject(number="cause_number", service="cause_service", environment="cause_environment")
+    return Subquery(causes.order_by("-cause_number").values(fields=fields)[:1])
+
+
+def _match_same_release() -> Q:
+    """Match the outer deployment and the others of its release."""
+    return Q(pk=OuterRef("pk")) | Q(release=OuterRef("release"))
+
+
+def _select_cause_time() -> Subquery:
+    """Select when an incident last blamed the outer deployment's release, in its own environment or in production.
+
+    Nested scalar subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
+    """
+    is_in_production = ~non_production_filter("environment__")
+    is_here_or_in_production = Q(environment=OuterRef("environment")) | is_in_production
+    # Ignore a deployment that was rolled back to the same release: its configuration was at fault, not the code.
+    same_code_target = Deployment.objects.filter(pk=OuterRef("rolled_back_to"), release=OuterRef("release"))
+    was_not_rolled_back = Q(rolled_back_by="")
+    may_be_code_fault = was_not_rolled_back | ~Q(Exists(same_code_target))
+    suspects = Deployment.objects.filter(_match_same_release(), is_here_or_in_production, may_be_code_fault)
+
+    blaming_incidents = get_causes().filter(suspect=OuterRef("pk"))
+    last_named_at = Subquery(blaming_incidents.order_by("-named_at").values("named_at")[:1])
+    latest_first = suspects.annotate(last_named_at=last_named_at).order_by(F("last_named_at").desc(nulls_last=True))
+    return Subquery(latest_first.values("last_named_at")[:1])
+
+
+def _select_failure_time() -> Subquery:
+    """Select when the outer deployment's release last failed verification in its environment.
+
+    The time comes from the audit event, because going live again resets `verification_state`. A failed deployment
+    without such an event falls back to its creation time.
+    """
+    same_release = Deployment.objects.filter(_match_same_release(), environment=OuterRef("environment"))
+    fallback_time = Case(When(HAS_FAILED_VERIFICATION, then="created_at"))
+    failed_at = Coalesce(_select_latest_event_time(events.VERIFICATION_FAILED), fallback_time)
+    latest_first = same_release.annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
+    return Subquery(latest_first.values("failed_at")[:1])
+
+
+def _select_adverse_evidence_time() -> Subquery:
+    """Select when the outer deployment's release last looked faulty in its environment, without failing."""
+    suspects = Deployment.objects.filter(
+        _match_same_release(), environment=OuterRef("environment"), adverse_evidence_at__isnull=False
+    )
+    return Subquery(suspects.order_by("-adverse_evidence_at").values("adverse_evidence_at")[:1])
+
+
+def _select_latest_event_time(kind: EventKind) -> Subquery:
+    """Select when an event of this kind last occurred for the outer deployment or a duplicate merged into it."""
+    deployment_ids = Func(OuterRef("merged_ids"), OuterRef("pk"), function="array_append")
+    matches = Event.objects.filter(
+        _EqualsAny("subject_id", Cast(deployment_ids, ArrayField(models.TextField()))),
+        organisation=OuterRef("organisation"),
+        subject_kind="deployment",
+        kind=kind.name,
+    )
+    return Subquery(matches.order_by("-occurred_at").values("occurred_at")[:1])
+
+
+def _filter_clean_periods() -> QuerySet[LivePeriod]:
+    """Return a subquery of the periods in which the outer deployment was live for a whole window without an incident.
+
+    A window lasts the environment's `verification_minutes`.
+    """
+    minutes = F("environment__verification_minutes")
+    window = models.ExpressionWrapper(minutes * timedelta(minutes=1), models.DurationField())
+    periods = LivePeriod.objects.filter(deployment=OuterRef("pk")).annotate(
+        first_window_end=F("started_at") + window, last_window_start=Coalesce("ended_at", Now()) - window
+    )
+    # An incident disqualifies the period if it began in the first window. One that began before the period, as for
+    # a hotfix, does so only if the deployment was not live for a whole window after the incident ended.
+    began_in_period = Q(impact_start__gte=OuterRef("started_at"))
+    lasted_into_last_window = Q(impact_end__isnull=True) | Q(impact_end__gt=OuterRef("last_window_start"))
+    began_by_first_window_end = Q(impact_start__lt=OuterRef("first_window_end"))
+    disqualifies = began_by_first_window_end & (began_in_period | lasted_into_last_window)
+    for impacts in list_impacts():
+        disqualifying_impacts = impacts.filter(disqualifies, environment=OuterRef("environment"))
+        periods = periods.filter(~Exists(disqualifying_impacts))
+    return periods.filter(last_window_start__gte=F("started_at"))  # at least one window long

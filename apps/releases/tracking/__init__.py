@@ -1,0 +1,1 @@
+"""Release tracking: which deployments exist, and which one is live."""

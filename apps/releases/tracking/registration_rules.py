@@ -1,0 +1,138 @@
+"""A registration, and what it means for a deployment that is already stored: an update, a retry or a new attempt."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.validation import StoredMigration
+from apps.deployments.verification import VerificationState
+from apps.deployments.versions import is_same_version
+from apps.releases.identity.matching import MAX_REGISTRATION_GAP, Identity
+
+MAX_RETRY_DELAY = timedelta(minutes=1)  # without `deployed_at`, a later repeat counts as another deployment
+DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "losses", "playbook")
+AMENDABLE_FIELDS = frozenset({"good", "migrations", "migrations_reported"})
+
+
+@dataclass(frozen=True)
+class Registration:
+    """The validated arguments of `register_deployment`, named after the fields of `Deployment`."""
+
+    reference: str
+    version: str
+    commit: str
+    image_digest: str
+    author: str
+    summary: str
+    deployed_at: datetime
+    good: bool | None
+    preview_reviewed: bool | None
+    flags: list[str]
+    migrations: list[StoredMigration]
+    migrations_reported: bool
+    env_changes: list[str | dict[str, str]]
+    losses: list[str]
+    playbook: str
+
+    @property
+    def identity(self) -> Identity:
+        return Identity(self.reference, self.version, self.commit, self.image_digest)
+
+
+def is_same_release(deployment: Deployment, registration: Registration) -> bool:
+    """Return True if the registration describes the release that its matched deployment has."""
+    if deployment.discovered:  # known only from polling, so there is no earlier registration to contradict
+        return True
+    if registration.identity.is_repeat_of(Identity.from_deployment(deployment)):
+        return True
+    # For a deployment that the provider lists, the version is enough: its commit may differ from the one CI reports.
+    return bool(deployment.confirmed) and is_same_version(registration.version, deployment.version)
+
+
+def get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
+    """Return the deployment fields that the registration changes.
+
+    The first registration takes precedence over what polling found. Later ones do not overwrite descriptive fields.
+    """
+    is_first_registration = deployment.discovered  # until now, it was known only from polling
+    values: dict[str, object] = {}
+    for name in DESCRIPTIVE_FIELDS:
+        new_value = getattr(registration, name)
+        may_overwrite = is_first_registration or not getattr(deployment, name)
+        if new_value and may_overwrite:
+            values[name] = new_value
+
+    if is_first_registration:
+        values["version"] = registration.version
+    if is_first_registration and not deployment.confirmed:
+        # It was detected at the public URL and never listed by the provider, so the stored time is only a guess.
+        values["deployed_at"] = registration.deployed_at
+    completes_stored_commit = registration.commit.startswith(deployment.commit)  # which may be empty or abbreviated
+    if completes_stored_commit:
+        values["commit"] = registration.commit
+    values["image_digest"] = deployment.image_digest or registration.image_digest
+
+    if registration.migrations_reported and not deployment.has_migration_report:
+        values.update(migrations=registration.migrations, migrations_reported=True)
+    else:  # the list of migrations stays, but missing steps to revert them may be added
+        values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
+    # `good` is True, False or None (unknown). A registration may fill it in or set it to False, but not clear False.
+    if deployment.good is None or registration.good is False:
+        values["good"] = registration.good
+    if deployment.preview_reviewed is None:
+        values["preview_reviewed"] = registration.preview_reviewed
+    return {name: value for name, value in values.items() if value != getattr(deployment, name)}
+
+
+def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:
+    """Return the stored migrations, with the reported compensating steps for those that have none."""
+    steps_by_id = {migration["id"]: migration["down"] for migration in reported if migration["down"]}
+    migrations = []
+    for migration in stored:
+        reported_step = steps_by_id.get(migration["id"])
+        if reported_step and not migration.get("down"):
+            migrations.append(migration | {"down": reported_step})
+        else:
+            migrations.append(migration)
+    return migrations
+
+
+def is_amendment(deployment: Deployment, registration: Registration) -> bool:
+    """Return True if the registration adds a good or bad status, or migrations, to an earlier registration."""
+    if deployment.discovered:  # found by polling, so there is no earlier registration
+        return False
+    return any(name in AMENDABLE_FIELDS for name in get_updates(deployment, registration))
+
+
+def is_redeployment(environment: Environment, deployment: Deployment, registration: Registration) -> bool:
+    """Return True if the registration reports that the deployment went live again, rather than being a duplicate."""
+    is_live = environment.live_id == deployment.pk
+    if not is_live:  # a later time means that it is being deployed again
+        return registration.deployed_at > deployment.deployed_at
+    # It is live. Check whether that happened after its last registration, which only the hosting provider can tell.
+    if not deployment.confirmed or deployment.went_live_at is None:
+        return False
+    registered_at = deployment.registered_at or deployment.created_at
+    return deployment.went_live_at > registered_at
+
+
+def is_new_attempt(
+    environment: Environment, deployment: Deployment, registration: Registration, *, has_time: bool
+) -> bool:
+    """Return True if a pipeline has deployed the live deployment again. `has_time` is whether it sent `deployed_at`."""
+    if environment.live_id != deployment.pk or deployment.discovered or not is_same_release(deployment, registration):
+        return False
+    if get_updates(deployment, registration):  # it amends the earlier registration
+        return False
+    since_registration = registration.deployed_at - (deployment.registered_at or deployment.created_at)
+    if deployment.went_live_at and is_redeployment(environment, deployment, registration):
+        # Polling has already seen it go live again, and queued an attempt for that.
+        return registration.deployed_at - deployment.went_live_at > MAX_REGISTRATION_GAP
+    if has_time:
+        return since_registration > timedelta()
+    if registration.identity.has_own_reference and registration.reference in deployment.references:
+        return False  # the same deployment ID, and nothing says that it was deployed again
+    return deployment.verification_state != VerificationState.PENDING or since_registration > MAX_RETRY_DELAY

@@ -1,0 +1,302 @@
+"""Attributes an observed change of the live release to a run or to someone else, and records it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from uuid import UUID
+
+from apps.core.hooks import RequiredHook
+from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
+from apps.deployments.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION
+from apps.deployments.models import Deployment, Environment
+from apps.releases.tracking import live_history
+from apps.releases.tracking.live_release import (
+    Run,
+    describe_previous,
+    mark_rolled_back,
+    mark_rolled_back_by_run,
+    record_went_live,
+    set_live,
+)
+from apps.timeline.audit_log import SYSTEM, record_event
+
+
+@dataclass(frozen=True)
+class ReleaseCause:
+    """The run that a deployment's change of state is attributed to, if any, and the related incident.
+
+    `rollback` is a run that switches to the deployment or away from it. `builder` is a run that recently merged, built
+    or started something that may have produced it.
+    """
+
+    rollback: Run | None = None
+    incident: UUID | None = None
+    builder: Run | None = None
+    is_target: bool = False  # `rollback` switches to the deployment
+    is_undo: bool = False  # `rollback` switched away from it, and has asked the provider to switch back
+    is_in_progress: bool = False  # `rollback` has neither ended nor stopped
+    is_switch_done: bool = False  # its switch was verified or marked as done
+
+
+@dataclass(frozen=True)
+class Sighting:
+    """A source's report that a deployment is live."""
+
+    deployment: Deployment
+    source: str
+    source_name: str
+    observed_at: datetime
+    requested_at: datetime | None = None  # if known; the source's state may have changed at any time since
+    desired: Deployment | None = None  # what the host is rolling out
+    is_pinned: bool = False  # the host reports a rollback
+    has_problem: bool = False
+    has_recovered: bool = False  # the host's previous report had a problem, and this one has none
+    has_previous_served: bool = False  # the host confirms that the replaced deployment had traffic
+
+
+_cause_resolver: RequiredHook[Callable[[Environment, Deployment], ReleaseCause]] = RequiredHook(
+    "release cause resolver"
+)
+
+
+def register_cause_resolver(resolver: Callable[[Environment, Deployment], ReleaseCause]) -> None:
+    """Register a callback that explains why a release went live. Call it from `registrations.py`."""
+    _cause_resolver.set(resolver)
+
+
+def find_cause(environment: Environment, deployment: Deployment) -> ReleaseCause:
+    """Return the cause of this release, which is empty if no run or incident explains it."""
+    resolve = _cause_resolver.get()
+    return resolve(environment, deployment)
+
+
+def is_switch_back(environment: Environment, deployment: Deployment) -> bool:
+    """Return True if making this deployment live restores an earlier release, or is what a portal run requested."""
+    live = environment.live
+    if live is None or live == deployment:
+        return False
+    is_requested_by_run = find_cause(environment, deployment).is_target
+    return is_requested_by_run or live_history.find_restored_deployment(deployment, live) is not None
+
+
+def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
+    """Update and return the environment after a source, such as the hosting provider, saw a deployment live.
+
+    The caller holds the environment's row lock.
+    """
+    deployment = sighting.deployment
+    previous = environment.live
+    if previous == deployment:
+        return _confirm_live_release(environment, sighting)
+
+    cause = find_cause(environment, deployment)
+    if run := cause.rollback:  # a portal run may have made the switch
+        # `pinned` blocks other releases from being deployed. It is set whenever the switch goes back to older code.
+        is_rollback = run.kind == "rollback"
+        if cause.is_undo:  # the run reverted its own switch
+            is_roll_forward = not is_rollback
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=is_roll_forward, rollback=run)
+        is_healthy_target = cause.is_target and not sighting.has_problem
+        # If the run's target is already live, its switch is complete and this is a later redeployment.
+        has_already_switched = run.target_id != deployment.pk and run.target_id == environment.live_id
+        if is_healthy_target and not has_already_switched:
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=is_rollback, rollback=run)
+
+    if previous:
+        _update_rolled_back_marks(environment, previous, sighting, cause)
+    _set_observed_live(environment, previous, sighting, cause)
+    return environment
+
+
+def _set_observed_live(
+    environment: Environment, previous: Deployment | None, sighting: Sighting, cause: ReleaseCause
+) -> None:
+    """Make the reported deployment live, and write an audit event unless it is the same release as `previous`."""
+    deployment = sighting.deployment
+    was_known_only_from_url_or_ci = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
+    is_first_host_report = sighting.source == SOURCE_HOST and was_known_only_from_url_or_ci
+    # With no comparable earlier report, assume that the deployment has been live for a while, not that it is new.
+    is_first_report = previous is None or is_first_host_report
+    set_live(
+        environment, deployment, since=sighting.observed_at, source=sighting.source, was_already_live=is_first_report
+    )
+    if previous is None or not _is_same_release_again(previous, deployment, is_first_report=is_first_report):
+        _record_change(sighting, previous, cause)
+
+
+def _update_rolled_back_marks(
+    environment: Environment, previous: Deployment, sighting: Sighting, cause: ReleaseCause
+) -> None:
+    """Update which deployments are marked as rolled back, after `sighting.deployment` replaced `previous` as live."""
+    building_run = cause.builder  # a portal run whose merge or build may have produced the new deployment
+    if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
+        # That run is a rollback of `previous`, so the new deployment is its result.
+        mark_rolled_back_by_run(previous, sighting.deployment, building_run)
+        return
+    # A release that the provider still wants to run has not been rolled back, even if it has no traffic right now.
+    provider_still_wants_previous = sighting.desired == previous
+    was_switched_by_run = cause.is_target
+    if not was_switched_by_run and not provider_still_wants_previous:
+        _apply_external_change(environment, previous, sighting)
+
+
+def record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
+    """Record that an unfinished rollout was abandoned, so that `live` keeps serving.
+
+    `host` is the name of the hosting provider.
+    """
+    abandoned = environment.desired  # the deployment that the provider was rolling out
+    if abandoned is None or abandoned == live:
+        return environment
+    run = find_cause(environment, abandoned).rollback
+    if run:
+        has_undone_rollout = run.previous_id == abandoned.pk and run.target_id == live.pk
+        if has_undone_rollout:
+            blocks_other_releases = run.kind == "rollback"
+            return record_went_live(environment, live, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
+    elif environment.stuck_upgrade and _is_later_release(abandoned, live):
+        # A newer release got stuck while rolling out, and was rolled back directly at the provider.
+        mark_rolled_back(abandoned, live, by=f"someone in {host}")
+    return environment
+
+
+def _is_later_release(desired: Deployment, live: Deployment) -> bool:
+    """Return True if `desired`, which is still rolling out, is a later release than `live`."""
+    if desired.deployed_at == live.deployed_at:
+        # Kubernetes dates revisions to the second. In a tie, a different build that is rolling out counts as later.
+        return not live_history.has_same_artefact(desired, live)
+    return live_history.is_ahead_of(desired, live)
+
+
+def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployment) -> None:
+    """Detect a rollback that was done by rebuilding an older commit, and mark the replaced release as rolled back.
+
+    Many hosting providers do not report commits, so the rebuild looks like a new release until CI registers its commit.
+    The caller holds the environment's lock.
+    """
+    is_reported_live_by_host = environment.live_id == deployment.pk and environment.live_source == SOURCE_HOST
+    if not is_reported_live_by_host:
+        return
+    previous_period = environment.live_periods.exclude(ended_at=None).order_by("-ended_at", "-started_at").first()
+    if previous_period is None:
+        return
+    was_live_before = deployment.live_periods.count() > 1
+    if was_live_before:  # a rebuild is a new deployment, so it is live for the first time
+        return
+    previous = previous_period.deployment
+    if previous.rolled_back_to_id == deployment.pk:  # this rollback was already detected
+        return
+
+    same_code_deployment = live_history.find_original(deployment)
+    # It is a rollback if this code has been live before, and the release that it replaced is newer.
+    if same_code_deployment and live_history.is_ahead_of(previous, same_code_deployment):
+        host = environment.host_report.get("host")  # the provider's name; may be missing after a connection change
+        actor_label = f"someone in {host}" if host else "someone"
+        mark_rolled_back(previous, deployment, by=actor_label, restored=same_code_deployment)
+
+
+def apply_registered_change(environment: Environment, deployment: Deployment) -> None:
+    """Update which deployments are marked as rolled back, just before a deployment registered by CI becomes live.
+
+    If it restores an earlier release, the pipeline has rolled back. The caller holds the environment's lock.
+    """
+    previous = environment.live
+    assert previous is not None
+    if restored := live_history.find_restored_deployment(deployment, previous):
+        mark_rolled_back(previous, deployment, by="a redeployment", restored=restored)
+    else:
+        _clear_marks_up_to(deployment)
+
+
+def _confirm_live_release(environment: Environment, sighting: Sighting) -> Environment:
+    """Record that a source has reported the same live deployment again.
+
+    If the deployment has just become healthy, also complete any portal run's pending switch to it.
+    """
+    environment.live_source = sighting.source
+    # Reports requested before `live_seen_at` are discarded. Using the response time would discard newer ones too.
+    environment.live_seen_at = sighting.requested_at or sighting.observed_at
+    environment.save(update_fields=["live_source", "live_seen_at"])
+    is_rollout_in_progress = sighting.desired is not None
+    if sighting.has_recovered and not is_rollout_in_progress:
+        return _record_pending_switch(environment, sighting.deployment)
+    return environment
+
+
+def _record_pending_switch(environment: Environment, deployment: Deployment) -> Environment:
+    """If a portal run is waiting for its switch to `deployment` to take effect, record that it has."""
+    cause = find_cause(environment, deployment)
+    run = cause.rollback
+    is_switch_pending = cause.is_target and not cause.is_switch_done
+    if run is None or not is_switch_pending:
+        return environment
+    blocks_other_releases = run.kind == "rollback"
+    return record_went_live(environment, deployment, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
+
+
+def _apply_external_change(environment: Environment, previous: Deployment, sighting: Sighting) -> None:
+    """Update which deployments are marked as rolled back, after the live release was changed outside the portal.
+
+    Going from v3 back to v1 marks v2 and v3 as rolled back. Going forward to v3 again clears both marks.
+    """
+    deployment = sighting.deployment
+    restored = live_history.find_restored_deployment(deployment, previous)
+    host_reports_rollback = sighting.is_pinned
+    if restored is None and host_reports_rollback and live_history.is_ahead_of(previous, deployment):
+        restored = deployment  # the portal never saw this older release live, so trust the provider's report
+    if restored is None:  # not a rollback
+        _clear_marks_up_to(deployment)
+        return
+
+    only_ci_reported_previous = environment.live_source == SOURCE_REGISTRATION
+    host_confirms_previous = host_reports_rollback or sighting.has_previous_served
+    if only_ci_reported_previous and not host_confirms_previous:
+        return  # `previous` may never have been live, in which case nothing was rolled back
+    actor_label = f"someone in {sighting.source_name}" if sighting.source == SOURCE_HOST else "someone"
+    mark_rolled_back(previous, deployment, by=actor_label, restored=restored)
+
+
+def _clear_marks_up_to(deployment: Deployment) -> None:
+    """Stop marking a deployment that is live again as rolled back, along with older ones from the same rollback.
+
+    If one rollback reverted v2, v3 and v4, and v3 is live again, only v4 stays marked.
+    """
+    if not deployment.rolled_back_by:  # this field is the mark
+        return
+    same_rollback = Deployment.objects.filter(
+        environment=deployment.environment_id,
+        rolled_back_by=deployment.rolled_back_by,
+        rolled_back_at=deployment.rolled_back_at,
+    )
+    same_or_older_ids = [marked.pk for marked in same_rollback if not live_history.is_ahead_of(marked, deployment)]
+    same_rollback.filter(pk__in=same_or_older_ids).update(rolled_back_by="")
+
+
+def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_first_report: bool) -> bool:
+    """Return True if `deployment` is the same version and build as `previous`, so no new release went live."""
+    if previous.version != deployment.version or not live_history.has_same_artefact(previous, deployment):
+        return False
+    if is_first_report:  # the provider's first report repeats what CI or the public URL has already reported
+        return True
+    # Without both digests, the comparison above matched only the release, which a new build would match too.
+    return bool(previous.image_digest and deployment.image_digest)
+
+
+def _record_change(sighting: Sighting, previous: Deployment | None, cause: ReleaseCause) -> None:
+    """Write the audit event for a new live release, naming the portal run that caused it, if any."""
+    deployment = sighting.deployment
+    # "witness" is the stored key for who reported the release, such as the hosting provider.
+    details = {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
+    if cause.is_target:
+        run = cause.rollback  # the run that switched to this deployment
+    else:
+        run = cause.builder  # a run whose merge or build may have produced it
+    if run:
+        details["rollback"] = run.reference
+    event_kind = events.LIVE_AFTER_RUN if run else events.OBSERVED_LIVE
+    record_event(
+        event_kind, deployment, details, by=SYSTEM, incident=cause.incident, **get_deployment_names(deployment)
+    )

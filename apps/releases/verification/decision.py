@@ -1,0 +1,247 @@
+"""Reaches a verdict from an observation's samples and the time. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from django.utils.text import Truncator
+
+from apps.deployments.verification import Verification, VerificationState
+from apps.health.definition import HOME_PATH
+from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
+from apps.health.series import SeriesKey, group_by_series
+from apps.health.window import Window
+from apps.releases.verification.assessment import Series
+from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
+from apps.releases.verification.host_assessment import assess_host
+from apps.releases.verification.interruptions import find_interruptions
+from rollback_portal.sdk.durations import format_duration
+
+SOURCE_LABELS = {PUBLIC_URL_SOURCE: "Public URL", HOST_SOURCE: "Host"}
+SERIOUSNESS = {Status.FAILED: 3, Status.OTHER_VERSION: 2, Status.IN_DOUBT: 1}
+MAX_COVERAGE_PATH_LENGTH = 30
+
+
+@dataclass(frozen=True)
+class IncidentContext:
+    """The incidents that were open during the window, and what the release replaced.
+
+    A new incident began while the release was live, and an earlier one before that. Neither is named, because not
+    everyone who may see the release may see them. `previous_was_failing` is None if nothing is known. The release
+    `follows_failed_release` if it is newer than a predecessor that failed verification.
+    """
+
+    has_new_incident: bool = False
+    has_earlier_incident: bool = False
+    previous_was_failing: bool | None = None
+    follows_failed_release: bool = False
+
+    @property
+    def may_explain_failure(self) -> bool:
+        """Whether an incident that began before this release may be why it fails verification."""
+        if not self.has_earlier_incident:
+            return False
+        if self.follows_failed_release:  # a release that replaces a failed one is expected to fix the problem
+            return False
+        if self.previous_was_failing is None:  # unknown, so the incident cannot be ruled out
+            return True
+        return self.previous_was_failing
+
+    @property
+    def has_unmeasured_incident(self) -> bool:
+        """Whether there was an incident that the samples would not show, so healthy ones cannot pass the release."""
+        # If the previous release's samples were failing, they did show the earlier incident, and now its recovery.
+        is_earlier_incident_unmeasured = self.has_earlier_incident and not self.previous_was_failing
+        return self.has_new_incident or is_earlier_incident_unmeasured
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """Everything that a verdict depends on. `samples` are in time order and include the baseline.
+
+    `host_problem` is the fault that the hosting provider reports when the window ends.
+    """
+
+    window: Window
+    samples: Sequence[VerificationSample]
+    threshold_percent: float
+    baseline_version: str = ""
+    incidents: IncidentContext = IncidentContext()
+    host_problem: str = ""
+
+
+@dataclass(frozen=True)
+class Verdict(Verification):
+    """A verification result, and what else was found. See `Finding`."""
+
+    looks_faulty: bool = False
+    may_have_other_cause: bool = False
+    may_resolve: bool = False
+
+
+def decide(evidence: Evidence, now: datetime) -> Verdict:
+    """Return the release's verdict from the samples up to `now`. It can fail early, but not pass early."""
+    window = evidence.window
+    incidents = evidence.incidents
+    assessments = _assess(evidence, now)
+    statuses = {assessment.status for assessment in assessments}
+    elapsed = format_duration(max(min(now, window.end) - window.start, timedelta()))
+    # If another version was serving traffic, the samples can neither fail nor pass this release.
+    measured_this_release = Status.OTHER_VERSION not in statuses
+
+    if measured_this_release and Status.FAILED in statuses:
+        details = _describe(assessments, explained={Status.FAILED})
+        if incidents.may_explain_failure:
+            reason = f"An incident began before this release, so the release may not be the cause. {details}"
+            return Verdict(VerificationState.INCONCLUSIVE, reason, looks_faulty=True, may_have_other_cause=True)
+        return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}")
+    if now < window.end:
+        return Verdict(VerificationState.PENDING, _describe_progress(window, now))
+
+    if not assessments:
+        reason = f"No samples were taken in {elapsed}. Check that a worker is running."
+        return Verdict(VerificationState.INCONCLUSIVE, reason)
+    details = _describe(assessments, explained=set(Status))
+    # One passing source of samples is enough, unless another casts doubt on the release.
+    if not measured_this_release or Status.PASSED not in statuses or Status.IN_DOUBT in statuses:
+        return Verdict(
+            VerificationState.INCONCLUSIVE,
+            f"Not enough evidence after {elapsed}. {details}",
+            looks_faulty=_looks_faulty(assessments),
+            may_have_other_cause=incidents.may_explain_failure,
+            may_resolve=measured_this_release and _may_resolve(assessments) and not incidents.has_unmeasured_incident,
+        )
+    if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
+        reason = "An incident was open during the window. Resolve it to observe the release again."
+        return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
+    coverage = _describe_coverage(assessments)
+    scope = f" Coverage: {coverage}." if coverage else ""
+    reason = f"No regression found in {elapsed}.{scope} {details}"
+    # Another source is no substitute for a path that only needs more requests.
+    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
+    return Verdict(VerificationState.VERIFIED, reason, coverage, may_resolve=_may_resolve(paths))
+
+
+def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:
+    """Return the verdict on a release that was replaced before its window ended."""
+    elapsed = format_duration(max(replaced_at - evidence.window.start, timedelta()))
+    summary = f"Replaced after {elapsed} of a {format_duration(evidence.window.length)} window."
+    assessments = _assess(evidence, replaced_at)
+    details = _describe(assessments, explained={Status.FAILED})
+    return Verdict(
+        VerificationState.INCONCLUSIVE,
+        f"{summary} {details}".strip(),
+        looks_faulty=_looks_faulty(assessments),
+        may_have_other_cause=evidence.incidents.may_explain_failure,
+    )
+
+
+def is_awaiting_data(evidence: Evidence, now: datetime) -> bool:
+    """Return True if a connection's data for the end of the window may still arrive."""
+    return any(series.is_awaiting_data(now) for series in _list_series(evidence, now) if not series.is_url)
+
+
+def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
+    assessments = [series.assess() for series in _list_series(evidence, now)]
+    host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]
+    if host_samples or evidence.host_problem:
+        assessments.append(Assessment(SeriesKey(HOST_SOURCE), assess_host(host_samples, evidence.host_problem)))
+    return assessments
+
+
+def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
+    """Return a series for each path of the public URL, and then for each connection."""
+    observed = [
+        sample
+        for sample in evidence.samples
+        if not sample.is_baseline and sample.source != HOST_SOURCE and sample.measured_at <= now
+    ]
+    baselines = group_by_series(sample for sample in evidence.samples if sample.is_baseline)
+    interruptions = find_interruptions(observed, evidence.window)
+    samples_by_key = group_by_series(observed)
+    # A window that was open during an upgrade begins with samples that have no path. The first path continues them.
+    if first_path := next((key for key in samples_by_key if key.path), None):
+        samples_by_key[first_path] += samples_by_key.pop(SeriesKey(PUBLIC_URL_SOURCE), [])
+        samples_by_key[first_path].sort(key=lambda sample: sample.measured_at)
+    return [
+        Series(
+            key=key,
+            samples=[sample for sample in samples_by_key[key] if sample.problem != SampleProblem.PRIOR],
+            prior=sorted(
+                (sample for sample in samples_by_key[key] if sample.problem == SampleProblem.PRIOR),
+                key=lambda sample: sample.span_seconds,
+            ),
+            baseline=baselines.get(key) or baselines.get(SeriesKey(key.source), []),  # earlier versions had no paths
+            baseline_version=evidence.baseline_version or "the previous release",
+            threshold_percent=evidence.threshold_percent,
+            window=evidence.window,
+            progress=evidence.window.get_progress(now),
+            interruptions=interruptions,
+        )
+        for key in sorted(samples_by_key, key=lambda key: (key.source != PUBLIC_URL_SOURCE, key))
+    ]
+
+
+def _looks_faulty(assessments: Sequence[Assessment]) -> bool:
+    if any(assessment.status is Status.OTHER_VERSION for assessment in assessments):
+        return False
+    return any(assessment.status is Status.FAILED or assessment.finding.looks_faulty for assessment in assessments)
+
+
+def _may_resolve(assessments: Sequence[Assessment]) -> bool:
+    """Return True if a longer window may settle every doubt, confirm a fault, or give some source enough data."""
+    if doubts := [assessment.finding for assessment in assessments if assessment.status is Status.IN_DOUBT]:
+        return all(doubt.may_resolve for doubt in doubts) or any(
+            doubt.may_resolve and doubt.looks_faulty for doubt in doubts
+        )
+    return any(assessment.finding.may_resolve for assessment in assessments)
+
+
+def _describe_progress(window: Window, now: datetime) -> str:
+    length = format_duration(window.planned_length)
+    if now < window.start:
+        return f"Waiting for the warm-up to end, then observing for {length}."
+    if window.extension:
+        return f"Observing for {format_duration(window.extension)} longer, because {length} gave no verdict."
+    return f"Observing for {length}."
+
+
+def _describe(assessments: Sequence[Assessment], explained: Collection[Status]) -> str:
+    """Return each series' figures, the most serious first, with the explanations of the `explained` statuses."""
+    has_several_paths = sum(assessment.key.source == PUBLIC_URL_SOURCE for assessment in assessments) > 1
+    texts = []
+    for assessment in sorted(assessments, key=lambda assessment: SERIOUSNESS.get(assessment.status, 0), reverse=True):
+        source, path = assessment.key
+        is_one_of_several = has_several_paths and source == PUBLIC_URL_SOURCE
+        explanation = assessment.finding.explanation if assessment.status in explained else ""
+        is_minor = (
+            is_one_of_several and assessment.figures and not explanation and assessment.status is not Status.FAILED
+        )
+        parts = (explanation, assessment.figures) if assessment.finding.leads else (assessment.figures, explanation)
+        text = assessment.brief if is_minor else " ".join(parts).strip()
+        label = f"Path {path}" if is_one_of_several else SOURCE_LABELS.get(source, f"{source.capitalize()} connection")
+        if text:
+            texts.append(f"{label}: {text}")
+    return " ".join(texts)
+
+
+def _describe_coverage(assessments: Sequence[Assessment]) -> str:
+    """Return what a pass rests on, such as "home page only" or "2 of 3 paths and live traffic"."""
+    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
+    passed = [assessment for assessment in assessments if assessment.status is Status.PASSED]
+    # Paths that lead to the same page, such as a sign-in page, count once.
+    pages = {assessment.coverage for assessment in passed if assessment in paths}
+    parts = []
+    if len(pages) > 1:
+        parts.append(f"{len(pages)} paths" if len(pages) == len(paths) else f"{len(pages)} of {len(paths)} paths")
+    elif any(assessment.key.path == HOME_PATH for assessment in passed):
+        parts.append("home page")
+    else:
+        parts.extend(Truncator(page).chars(MAX_COVERAGE_PATH_LENGTH) for page in pages if page)
+    if any(assessment.coverage == LIVE_TRAFFIC for assessment in passed):
+        parts.append(LIVE_TRAFFIC)
+    elif not parts and any(assessment not in paths for assessment in passed):
+        parts.append("synthetic checks")  # the connection counted nothing else
+    return f"{parts[0]} only" if len(parts) == 1 and len(pages) <= 1 else " and ".join(parts)

@@ -1,0 +1,101 @@
+"""Finds what mixes other effects into a window: rollouts, traffic splits, rollbacks, maintenance and incidents."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from apps.deployments.maintenance import find_maintenance
+from apps.deployments.models import Environment
+from apps.deployments.monitoring import MONITORING_SOURCE
+from apps.deployments.verification import VerificationState
+from apps.health.metrics import METRIC_ROLES
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
+from apps.health.source_changes import find_last_change
+from apps.health.window import Window
+from apps.incidents.models import Incident
+from apps.incidents.release_evidence import select_impact_end
+from apps.releases.tracking.host import get_hosting_connection
+from apps.releases.verification.baseline import follows_failed_release
+from apps.releases.verification.decision import IncidentContext
+from apps.releases.verification.hooks import find_registered_blocker
+
+
+def find_blocker(environment: Environment, now: datetime) -> str:
+    """Return what must end before a release can be observed, such as "the rollback", or "" if there is nothing.
+
+    The rollback or maintenance is not identified, because some viewers of the release may not be allowed to see it.
+    """
+    if environment.desired:  # the host is still switching to this release
+        return f"the rollout of {environment.desired}"
+    if _has_traffic_split(environment):
+        return "the traffic split"
+    if blocker := find_registered_blocker(environment):
+        return blocker
+    if environment.pk in find_maintenance([environment.pk], now):
+        return "the maintenance"
+    return ""
+
+
+def _has_traffic_split(environment: Environment) -> bool:
+    """Return True if the hosting provider serves several releases, split by percentage or by URL."""
+    percent_by_release = environment.host_report.get("shares") or {}
+    release_by_url = environment.host_report.get("addresses") or {}
+    serving_releases = {release for release, percent in percent_by_release.items() if percent}
+    if not serving_releases:
+        serving_releases = set(release_by_url.values())
+    return len(serving_releases) > 1 and get_hosting_connection(environment) is not None
+
+
+def has_new_sources(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    """Return True if the public URL, the monitoring settings or a metric connection changed since the warm-up began."""
+    environment = observation.live_period.environment
+    if observation.public_url != environment.public_url:
+        return True
+    changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], now)
+    warm_up_start = window.start - timedelta(seconds=environment.monitoring.warm_up_seconds)
+    is_warm_up_shortened = warm_up_start > now
+    return is_warm_up_shortened or (changed_at is not None and changed_at > warm_up_start)
+
+
+def has_resolved_incident(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    """Return True if an incident has ended since the window started, and this release is not its suspected cause."""
+    period = observation.live_period
+    incidents = _filter_incidents(period.environment_id).exclude(suspect=period.deployment_id)
+    return incidents.filter(impact_end__gt=window.start, impact_end__lte=now).exists()
+
+
+def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
+    """Return the environment's incidents, with when their impact on it ended."""
+    return Incident.objects.unmerged().affecting(environment_id).alias(impact_end=select_impact_end(environment_id))
+
+
+def load_incident_context(observation: ReleaseObservation, window: Window) -> IncidentContext:
+    """Report whether incidents during the verification window began before or after the release went live."""
+    period = observation.live_period
+    incidents = _filter_incidents(period.environment_id).filter(started_at__lte=window.end)
+    overlapping = list(incidents.filter(Q(impact_end=None) | Q(impact_end__gt=window.start)).order_by("-started_at"))
+    if not overlapping:
+        return IncidentContext()
+    passed_verifications = ReleaseObservation.objects.filter(
+        live_period__environment=period.environment_id, state=VerificationState.VERIFIED, started_at__lt=window.start
+    )
+    has_new_incident = False
+    has_earlier_incident = False
+    for incident in overlapping:
+        if incident.started_at >= period.started_at:
+            has_new_incident = True
+            continue
+        # Ignore an earlier incident if a release has been verified while it was open.
+        was_verified_despite_incident = passed_verifications.filter(started_at__gt=incident.started_at).exists()
+        if not was_verified_despite_incident:
+            has_earlier_incident = True
+    return IncidentContext(
+        has_new_incident=has_new_incident,
+        has_earlier_incident=has_earlier_incident,
+        previous_was_failing=observation.previous_was_failing,
+        follows_failed_release=follows_failed_release(period),
+    )

@@ -1,0 +1,364 @@
+"""Starts, advances and finishes observations, and stores their verdicts on deployments.
+
+Every function takes the time as an argument and makes no outside call. Changes happen under the environment's lock, so
+the live release cannot change between a verdict and its storage. Marks (`good`, rolled back) are never written here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from django.db import transaction
+
+from apps.deployments.history_models import LivePeriod
+from apps.deployments.locks import lock_environment
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import VerificationState
+from apps.health.metrics import has_metric_source
+from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.window import MINUTE, Window
+from apps.releases.verification import decision, interference, sampling, verdict_storage
+from apps.releases.verification.baseline import collect_baseline, find_previous_period
+from apps.releases.verification.decision import Verdict
+from apps.releases.verification.hooks import handle_failure
+from apps.releases.verification.interruptions import MAX_INTERRUPTION
+
+BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
+MAX_WAIT = timedelta(days=2)  # for a window to start
+MAX_METRICS_DELAY = timedelta(minutes=20)  # beyond any source's own limit; applies if no worker reads the metrics
+LATE_DATA_INTERVAL = timedelta(seconds=15)  # between readings while the verdict waits for late data
+SCHEDULING_SLACK = timedelta(seconds=2)  # a check that is due just after a poll would wait for the next one
+
+NO_SOURCE_ADVICE = "Give the environment a public URL, or a metrics or errors connection, to verify its releases."
+NO_SOURCE_REASON = f"There is nothing to measure. {NO_SOURCE_ADVICE}"
+NOT_OBSERVED_REASON = "Replaced before its observation started."
+
+
+@transaction.atomic
+def start(deployment: Deployment, now: datetime) -> bool:
+    """Start verifying a deployment that is queued for it. Return False if another worker has already done so."""
+    environment = lock_environment(deployment.environment)
+    deployment = environment.deployments.get(pk=deployment.pk)
+    is_observed = ReleaseObservation.objects.filter(live_period__deployment=deployment, finished_at=None).exists()
+    if is_observed or deployment.verification_state != VerificationState.PENDING:
+        return False
+    period = environment.live_periods.filter(deployment=deployment, ended_at=None).first()
+    if period is None:  # the deployment is not live, so there is nothing to observe
+        verdict_storage.store(deployment, _build_inconclusive(NOT_OBSERVED_REASON), now)
+        return True
+    observation = ReleaseObservation.objects.create(
+        organisation_id=environment.organisation_id,
+        live_period=period,
+        created_at=now,
+        attempt=deployment.verification_attempt,
+    )
+    verdict = _evaluate(observation, now)
+    _apply(observation, verdict, now)
+    return True
+
+
+@transaction.atomic
+def advance(
+    claimed: ReleaseObservation, samples: Sequence[VerificationSample], now: datetime, *, defer_failure: bool = False
+) -> Verdict | None:
+    """Store a release's new health samples and its verdict at `now`, and schedule the next check.
+
+    Return None if the observation has finished or is no longer claimed by this worker.
+    With `defer_failure`, a failed verdict is returned but not stored, so that the caller can confirm it and call again.
+    """
+    observation = _lock(claimed)
+    if observation is None:
+        return None
+    # A worker claims an observation by setting `next_check_at` to the expiry of its lease.
+    is_lease_lost = observation.next_check_at != claimed.next_check_at
+    if is_lease_lost:
+        return None
+    _save_samples(observation, samples)
+    verdict = _evaluate(observation, now)
+    is_deferred = defer_failure and verdict.state == VerificationState.FAILED
+    if not is_deferred:
+        _apply(observation, verdict, now)
+    return verdict
+
+
+@transaction.atomic
+def add_metric_samples(claimed: ReleaseObservation, samples: Sequence[VerificationSample], now: datetime) -> None:
+    """Store monitoring samples and schedule the next reading, unless the observation changed since it was claimed."""
+    unchanged = ReleaseObservation.objects.filter(
+        pk=claimed.pk, finished_at=None, started_at=claimed.started_at, next_metrics_at=claimed.next_metrics_at
+    )
+    observation = unchanged.select_for_update(no_key=True).first()
+    if observation is None or (window := observation.window) is None:
+        return
+    observation.live_period = claimed.live_period
+    sampling.add_probe_rates(observation.live_period.environment, samples)
+    _save_samples(observation, samples)
+    if now < window.end:
+        observation.next_metrics_at = window.get_next_reading_at(now)
+    elif samples and decision.is_awaiting_data(_load_evidence(observation, window), now):
+        observation.next_metrics_at = now + LATE_DATA_INTERVAL
+    else:
+        observation.next_metrics_at = None
+    observation.save(update_fields=["next_metrics_at"])
+
+
+@transaction.atomic
+def replay(period: LivePeriod, samples: Sequence[VerificationSample], *, now: datetime) -> Verdict:
+    """Verify a release from previously recorded samples, and store the verdict that a live observation would reach.
+
+    Nobody is notified of a failure. If there is no verdict by `now`, the workers continue the observation.
+    """
+    environment = lock_environment(period.environment)
+    period = environment.live_periods.select_related("deployment").get(pk=period.pk)  # reload under the lock
+    window = Window(period.started_at, period.started_at + environment.verification_minutes * MINUTE)
+    previous = find_previous_period(period)
+    observation = ReleaseObservation.objects.create(
+        organisation_id=environment.organisation_id,
+        live_period=period,
+        created_at=window.start,
+        attempt=period.deployment.verification_attempt,
+        started_at=window.start,
+        ends_at=window.end,
+        public_url=environment.public_url,
+        baseline_version=previous.deployment.version if previous else "",
+        next_check_at=now,
+    )
+
+    observed_until = min(now, window.end, period.ended_at or now)
+    _save_samples(observation, [sample for sample in samples if _is_replayed(sample, window, observed_until)])
+    evidence = _load_evidence(observation, window)
+    return _conclude_replay(observation, evidence, observed_until)
+
+
+def _conclude_replay(observation: ReleaseObservation, evidence: decision.Evidence, observed_until: datetime) -> Verdict:
+    """Store and return the verdict on recorded samples, dated when a live observation would have reached it."""
+    period = observation.live_period
+    decided_at = observed_until
+    verdict = decision.decide(evidence, decided_at)
+    # A live observation stops at its first failed verdict, even if the samples over the whole window would pass.
+    has_failed_requests = any(sample.failures for sample in evidence.samples)
+    may_have_failed_early = verdict.state == VerificationState.FAILED or has_failed_requests
+    if may_have_failed_early:
+        decided_at = _find_first_verdict_time(evidence) or decided_at
+        verdict = decision.decide(evidence, decided_at)
+    if verdict.state == VerificationState.PENDING and period.ended_at:  # replaced before the window ended
+        verdict = decision.decide_after_replacement(evidence, decided_at)
+
+    if verdict.state == VerificationState.PENDING:
+        verdict_storage.store(period.deployment, verdict, decided_at)
+    else:
+        # A live observation would have stopped sampling at the verdict.
+        observation.samples.filter(is_baseline=False, measured_at__gt=decided_at).delete()
+        verdict_storage.finish(observation, verdict, decided_at)
+    return verdict
+
+
+@transaction.atomic
+def restart_after_clock_jump(now: datetime) -> None:
+    """Restart every open observation, because the times of its window and samples are no longer comparable."""
+    unfinished = ReleaseObservation.objects.filter(finished_at=None)
+    unfinished.update(started_at=None, ends_at=None, next_check_at=now, next_metrics_at=None)
+    VerificationSample.objects.filter(observation__in=unfinished).delete()
+
+
+def _is_replayed(sample: VerificationSample, window: Window, until: datetime) -> bool:
+    since = window.first_sample_at if sample.source == PUBLIC_URL_SOURCE else window.start
+    return sample.is_baseline or since <= sample.measured_at <= until
+
+
+def _find_first_verdict_time(evidence: decision.Evidence) -> datetime | None:
+    """Return the time of the first sample after which the verdict was no longer pending, or None."""
+    for sample in evidence.samples:
+        if not sample.is_baseline and decision.decide(evidence, sample.measured_at).state != VerificationState.PENDING:
+            return sample.measured_at
+    return None
+
+
+def _lock(claimed: ReleaseObservation) -> ReleaseObservation | None:
+    """Lock the environment and then the observation. Return a fresh copy, or None if it has finished."""
+    environment = lock_environment(claimed.live_period.environment)
+    unfinished = ReleaseObservation.objects.filter(pk=claimed.pk, finished_at=None)
+    locked = unfinished.select_for_update(no_key=True, of=("self",)).select_related("live_period__deployment")
+    observation = locked.first()
+    if observation:
+        observation.live_period.environment = environment
+    return observation
+
+
+def _evaluate(observation: ReleaseObservation, now: datetime) -> Verdict:
+    """Return the verdict at `now` on whether the observed release is healthy."""
+    period = observation.live_period
+    environment = period.environment
+    if period.ended_at:
+        return _evaluate_replaced(observation, period.ended_at)
+    if environment.archived_at:
+        return _build_inconclusive("The environment was archived before the observation ended.")
+    if environment.live_id != period.deployment_id:
+        # During a portal upgrade, an older worker can replace the release without ending its live period.
+        return _build_inconclusive("Replaced before the observation ended.")
+    return _evaluate_live(observation, environment, now)
+
+
+def _evaluate_live(observation: ReleaseObservation, environment: Environment, now: datetime) -> Verdict:
+    """Return the verdict on a live release, starting or restarting its window (the sampling period) as needed."""
+    attempt = observation.live_period.deployment.verification_attempt
+    if observation.attempt != attempt:  # it was deployed again, or someone asked to verify it again
+        _discard_window(observation)
+        observation.attempt, observation.created_at = attempt, now
+    window = _resize_window(observation, environment, now)  # None if sampling has yet to start
+    if window and now >= window.end and not interference.has_new_sources(observation, window, now):
+        return _evaluate_complete(observation, window, now)
+
+    # A rollout, rollback or maintenance would distort the samples, so start again once it has ended.
+    if blocker := interference.find_blocker(environment, now):
+        _discard_window(observation)
+        if now - observation.created_at > MAX_WAIT:
+            return _build_inconclusive(f"Not observed, because {blocker} did not end within {MAX_WAIT.days} days.")
+        return Verdict(VerificationState.PENDING, f"Waiting for {blocker} to end.")
+
+    if window is None or _must_restart(observation, window, now):
+        _discard_window(observation)
+        if not _measures_requests(environment) and not sampling.reports_processes(environment):
+            return _build_inconclusive(NO_SOURCE_REASON)
+        window = _start_window(observation, now)
+    return decision.decide(_load_evidence(observation, window), now)
+
+
+def _evaluate_replaced(observation: ReleaseObservation, replaced_at: datetime) -> Verdict:
+    """Return the verdict on a release that is no longer live, as of the time it was replaced."""
+    window = observation.window
+    if window is None:
+        return _build_inconclusive("Replaced before it was observed for a whole window.")
+    evidence = _load_evidence(observation, window)
+    if replaced_at < window.end:
+        return decision.decide_after_replacement(evidence, replaced_at)
+    # Sampling goes on while the verdict waits for metrics, so it may have seen the switch to the next release.
+    switch_start = max(window.end, replaced_at - MAX_INTERRUPTION)
+    samples = [sample for sample in evidence.samples if not sample.unavailable or sample.measured_at <= switch_start]
+    return decision.decide(replace(evidence, samples=samples), replaced_at)
+
+
+def _evaluate_complete(observation: ReleaseObservation, window: Window, now: datetime) -> Verdict:
+    """Return the verdict on a window that has ended, once its data is in. Extend it if more data may give one."""
+    if observation.next_metrics_at is not None and now < window.end + MAX_METRICS_DELAY:
+        return Verdict(VerificationState.PENDING, "Waiting for the last metrics.")
+    environment = observation.live_period.environment
+    evidence = replace(_load_evidence(observation, window), host_problem=environment.live_problem)
+    verdict = decision.decide(evidence, now)
+    if verdict.may_resolve and (extended := window.extend(now)):
+        _set_window(observation, extended, now)
+        return decision.decide(replace(evidence, window=extended), now)
+    if verdict.state == VerificationState.INCONCLUSIVE and not _measures_requests(environment):
+        return replace(verdict, reason=f"{verdict.reason} {NO_SOURCE_ADVICE}")
+    return verdict
+
+
+def _measures_requests(environment: Environment) -> bool:
+    return bool(environment.public_url) or has_metric_source(environment)
+
+
+def _must_restart(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    has_new_sources = interference.has_new_sources(observation, window, now)
+    return has_new_sources or interference.has_resolved_incident(observation, window, now)
+
+
+def _start_window(observation: ReleaseObservation, now: datetime) -> Window:
+    environment = observation.live_period.environment
+    start = now + timedelta(seconds=environment.monitoring.warm_up_seconds)
+    window = Window(start, start + environment.verification_minutes * MINUTE)
+    baseline = collect_baseline(observation.live_period, now)
+    _save_samples(observation, baseline.samples)
+    observation.baseline_version = baseline.version
+    observation.previous_was_failing = baseline.previous_was_failing
+    observation.public_url = environment.public_url
+    _set_window(observation, window, now)
+    if observation.next_metrics_at:
+        observation.next_metrics_at = now  # to read the traffic from before the release
+    return window
+
+
+def _resize_window(observation: ReleaseObservation, environment: Environment, now: datetime) -> Window | None:
+    """Apply a changed `verification_minutes` to the running observation window. Return None if it must restart."""
+    window = observation.window
+    length = environment.verification_minutes * MINUTE
+    if window is None or now >= window.end or window.extension or window.length == length:
+        return window
+    resized = Window(window.start, max(window.start + length, now))  # it never ends in the past
+    is_much_shorter = resized.length < window.length / 2
+    if is_much_shorter and not _is_conclusive(observation, resized, now):
+        # The samples so far were spaced for the longer window, and are too few for a verdict.
+        _discard_window(observation)
+    else:
+        _set_window(observation, resized, now)
+    return observation.window
+
+
+def _is_conclusive(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    verdict = decision.decide(_load_evidence(observation, window), now)
+    return verdict.state in {VerificationState.VERIFIED, VerificationState.FAILED}
+
+
+def _set_window(observation: ReleaseObservation, window: Window, now: datetime) -> None:
+    observation.started_at = window.start
+    observation.ends_at = window.end
+    observation.extension_seconds = round(window.extension.total_seconds())
+    has_metrics = has_metric_source(observation.live_period.environment)
+    observation.next_metrics_at = window.get_next_reading_at(now) if has_metrics else None
+
+
+def _discard_window(observation: ReleaseObservation) -> None:
+    if observation.window:
+        observation.samples.all().delete()
+        observation.started_at = observation.ends_at = observation.next_metrics_at = None
+
+
+def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.Evidence:
+    return decision.Evidence(
+        window=window,
+        samples=list(observation.samples.order_by("measured_at")),
+        threshold_percent=observation.live_period.environment.error_limit_percent,
+        baseline_version=observation.baseline_version,
+        incidents=interference.load_incident_context(observation, window),
+    )
+
+
+def _save_samples(observation: ReleaseObservation, samples: Sequence[VerificationSample]) -> None:
+    for sample in samples:
+        sample.organisation_id = observation.organisation_id
+        sample.observation = observation
+    VerificationSample.objects.bulk_create(samples)
+
+
+def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
+    """Schedule the next check, or finish the observation and respond to a failure of the live release."""
+    period = observation.live_period
+    if verdict.state == VerificationState.PENDING:
+        observation.next_check_at = _get_next_check_at(observation, now)
+        observation.save()
+        verdict_storage.store(period.deployment, verdict, now)
+        return
+    verdict_storage.finish(observation, verdict, now)
+    is_still_live = period.ended_at is None
+    if verdict.state == VerificationState.FAILED and is_still_live:
+        handle_failure(period.deployment)
+
+
+def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> datetime:
+    """Return when to check next. Checks are due slightly early, so that they do not just miss a worker's poll."""
+    window = observation.window
+    if window is None:  # observation has not started, for example because a rollout is still in progress
+        return now + BLOCKED_CHECK_INTERVAL - SCHEDULING_SLACK
+    if now < window.start:  # during a long warm-up, the release may be replaced
+        return min(window.first_sample_at, now + MINUTE) - SCHEDULING_SLACK
+    if now < window.first_sample_at - SCHEDULING_SLACK:
+        return window.first_sample_at - SCHEDULING_SLACK
+    if now >= window.end:  # only the last metrics are outstanding
+        return now + min(window.sample_interval, LATE_DATA_INTERVAL) - SCHEDULING_SLACK
+    next_sample_at = now + window.sample_interval - SCHEDULING_SLACK
+    return min(next_sample_at, window.end)
+
+
+def _build_inconclusive(reason: str) -> Verdict:
+    return Verdict(VerificationState.INCONCLUSIVE, reason)

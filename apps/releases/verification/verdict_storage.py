@@ -1,0 +1,83 @@
+"""Ends an observation, and keeps what is known about its deployment. The caller holds the environment's lock."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from apps.deployments import events
+from apps.deployments.event_names import get_deployment_names
+from apps.deployments.models import Deployment
+from apps.deployments.verification import VerificationState
+from apps.health.models import ReleaseObservation
+from apps.releases.verification.decision import Verdict
+from apps.timeline.audit_log import SYSTEM, record_event
+
+EVENT_BY_STATE = {
+    VerificationState.VERIFIED: events.VERIFIED,
+    VerificationState.FAILED: events.VERIFICATION_FAILED,
+    VerificationState.INCONCLUSIVE: events.VERIFICATION_INCONCLUSIVE,
+}
+STORED_FIELDS = (
+    "verification_state",
+    "verification_reason",
+    "verification_coverage",
+    "passed_verification",
+    "failed_previous_attempt",
+    "adverse_evidence_at",
+)
+
+
+def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
+    """End the observation, store its verdict on the deployment and write the audit event."""
+    observation.state = verdict.state
+    observation.reason = verdict.reason
+    observation.finished_at = now
+    observation.next_check_at = None
+    observation.next_metrics_at = None
+    observation.save()
+
+    period = observation.live_period
+    deployment = period.deployment
+    deployment.environment = period.environment  # reuse the loaded row
+    is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
+    is_queued_again = is_live_again and deployment.verification_state == VerificationState.PENDING
+    store(deployment, verdict, now, keep_state=is_queued_again)
+    details = get_deployment_names(deployment)
+    record_event(
+        EVENT_BY_STATE[verdict.state], deployment, by=SYSTEM, occurred_at=now, reason=verdict.reason, **details
+    )
+
+
+def store(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state: bool = False) -> None:
+    """Store the verdict's evidence on the deployment and, unless `keep_state`, its state and reason."""
+    old_values = [getattr(deployment, name) for name in STORED_FIELDS]
+    if verdict.state == VerificationState.VERIFIED:
+        deployment.passed_verification, deployment.adverse_evidence_at = True, None
+        deployment.verification_coverage, deployment.failed_previous_attempt = verdict.coverage, False
+    elif verdict.state == VerificationState.FAILED:
+        deployment.passed_verification = False
+        deployment.failed_previous_attempt = keep_state
+    elif verdict.looks_faulty and not verdict.may_have_other_cause:
+        deployment.passed_verification, deployment.adverse_evidence_at = False, now
+    if not keep_state:
+        if verdict.state == VerificationState.INCONCLUSIVE:
+            verdict = _find_standing_verdict(deployment, verdict) or verdict
+        deployment.verification_state, deployment.verification_reason = verdict.state, verdict.reason
+    if old_values != [getattr(deployment, name) for name in STORED_FIELDS]:
+        deployment.save(update_fields=STORED_FIELDS)
+
+
+def _find_standing_verdict(deployment: Deployment, inconclusive: Verdict) -> Verdict | None:
+    """Return the last conclusive verdict, unless it is a pass and the release has looked faulty since."""
+    conclusive = ReleaseObservation.objects.filter(
+        live_period__deployment=deployment, state__in=[VerificationState.VERIFIED, VerificationState.FAILED]
+    )
+    latest = conclusive.order_by("-finished_at").first()
+    if latest and latest.state == VerificationState.FAILED:
+        return Verdict(VerificationState.FAILED, latest.reason)
+    if not deployment.passed_verification or inconclusive.looks_faulty:
+        return None
+    earlier_reason = latest.reason if latest else "It passed an earlier observation."
+    return Verdict(
+        VerificationState.VERIFIED, f"{earlier_reason} A later attempt gave no verdict: {inconclusive.reason}"
+    )

@@ -1,0 +1,64 @@
+"""The redeployment page: what blocks releases after a rollback, past approval requests, and the request form."""
+
+from __future__ import annotations
+
+from django import forms
+from django.http import HttpResponse
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_http_methods
+
+from apps.accounts.models import Person
+from apps.accounts.requests import Request
+from apps.approvals.models import ApprovalRequest
+from apps.deployments import permissions
+from apps.deployments.models import Environment
+from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
+from apps.providers.views.forms import call_with_form_errors
+from apps.releases.gate import redeployment
+from apps.releases.tracking.live_release import get_active_pin
+
+
+class RedeploymentForm(forms.Form):
+    """The version to deploy, the root cause and the fix."""
+
+    version = forms.CharField(max_length=100, help_text="A tag or a commit SHA, not a branch name.")
+    root_cause = forms.CharField(
+        max_length=2000, widget=forms.Textarea({"rows": 3}), help_text="The problem that caused the rollback."
+    )
+    evidence = forms.CharField(
+        label="Changes and tests",
+        max_length=2000,
+        widget=forms.Textarea({"rows": 3}),
+        help_text="Describe the fix and the tests you added. Include links or ticket numbers.",
+    )
+
+    def request_approval(self, environment: Environment, by: Person) -> ApprovalRequest | None:
+        """Create the approval request, or add the errors to the form and return None."""
+        return call_with_form_errors(
+            self, lambda: redeployment.request_redeployment(environment, by=by, **self.cleaned_data)
+        )
+
+
+@require_http_methods(["GET", "POST"])
+@redirect_if_renamed
+def redeployment_list(request: Request, slug: str, name: str) -> HttpResponse:
+    """Show what blocks the next release; a POST requests approval to deploy one version."""
+    permissions.may_see_freezes(request.person).raise_if_denied()
+    environment = get_environment_or_404(request, slug, name)
+    form = RedeploymentForm(request.POST or None)
+    if form.is_valid():
+        new_request = form.request_approval(environment, request.person)
+        if new_request:
+            return redirect("releases:redeployments", slug, name)
+    context = {
+        "environment": environment,
+        "service": environment.service,
+        "pin": get_active_pin(environment),  # after a rollback, it blocks other versions from being deployed
+        "redeployments": [
+            {"approval_request": approval_request, **content}
+            for approval_request, content in redeployment.list_requests(environment)
+        ],
+        "may_request": permissions.may_register(request.person, environment),
+        "form": form,
+    }
+    return render(request, "deployments/redeployments.html", context, status=422 if form.is_bound else 200)

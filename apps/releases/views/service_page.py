@@ -1,0 +1,239 @@
+"""Read-only view models for the service page: each environment's live release, blockers and history."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+from uuid import UUID
+
+from django.db.models import F
+from django.utils import timezone
+from django.utils.dateparse import parse_datetime
+
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
+from apps.deployments.models import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
+from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
+from apps.deployments.reservations import get_active_reservations
+from apps.deployments.runner_assignments import find_unmonitored_url
+from apps.deployments.schedule_models import ReleaseWindow, Reservation
+from apps.incidents.suspects import describe_changes
+from apps.providers.models import Connection
+from apps.providers.registry import get_provider
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_for_proposal
+from apps.releases.targets.fitness import FitnessResult
+from apps.releases.tracking.host import get_hosting_connection
+from apps.releases.tracking.live_status import LiveStatus, get_live_status
+from apps.releases.tracking.traffic import TrafficSlot, get_traffic_slots
+
+NO_VISIBILITY = Visibility()
+
+
+@dataclass(frozen=True)
+class HistoryRow:
+    """One deployment in the history."""
+
+    target: Target
+    changes: str
+    status_reason: str  # as the viewer may see it
+
+    @property
+    def tests(self) -> list[FitnessResult]:
+        """The fitness tests that apply without an issue."""
+        return [test for test in self.target.tests if test.name != "before_the_issue"]
+
+
+@dataclass(frozen=True)
+class EnvironmentPanel:
+    """One environment on the service page.
+
+    If the viewer may not see releases, `shows_releases` is False and only the environment and its freezes are shown.
+    """
+
+    environment: Environment
+    pin: Pin | None
+    freezes: Sequence[Freeze]
+    history: Sequence[HistoryRow]
+    live_status: LiveStatus
+    traffic_slots: Sequence[TrafficSlot] = ()
+    reservation: Reservation | None = None
+    window: ReleaseWindow | None = None  # the open window, or the next
+    production_links: Sequence[tuple[Connection, AccountUse]] = ()  # non-production connections that act on production
+    shared_holds: Sequence[SharedAccountBlock] = ()  # frozen elsewhere but acted on from here
+    shows_releases: bool = True
+
+    @property
+    def is_monitored(self) -> bool:
+        """Whether the page shows its current release and readiness."""
+        return self.shows_releases and not self.environment.archived_at
+
+    @property
+    def unmonitored_url(self) -> str:
+        """The URL in the hosting runner's file if the environment has none, or ""."""
+        has_runner = any(link.connection.runner_id for link in self.environment.connections.all())  # prefetched
+        return find_unmonitored_url(self.environment) if has_runner and self.is_monitored else ""
+
+    @property
+    def rollback_target(self) -> Target | None:
+        """The default target, or None."""
+        return select_for_proposal([row.target for row in self.history])
+
+
+def build_environment_panels(
+    service: Service,
+    visibility: Visibility = FULL_VISIBILITY,
+    release_visibility: Visibility = FULL_VISIBILITY,
+    internal_visibility: Visibility = NO_VISIBILITY,
+) -> list[EnvironmentPanel]:
+    """Return a panel for each visible environment, with archived ones last. Calls no provider.
+
+    The viewer may see the environments in `visibility`, and their releases and internal details in the other two.
+    """
+    queryset = (
+        filter_by_visibility(service.environments.select_related("service", "live"), visibility)
+        .prefetch_related("connections__connection", prefetch_open_pins())
+        .order_by(F("archived_at").desc(nulls_first=True), "created_at")
+    )
+    freezes = (
+        Freeze.objects.filter(organisation_id=service.organisation_id)
+        .select_related("service", "environment__service", "created_by")
+        .order_by("created_at")
+        .list_in_effect()
+    )
+    environments = list(queryset)
+    now = timezone.now()
+    upcoming_windows = ReleaseWindow.objects.filter(environment__in=environments, cancelled_at=None, ends_at__gt=now)
+    # Keep each environment's earliest window: the model orders them latest first, and the last one for a key wins.
+    next_windows = {window.environment_id: window for window in upcoming_windows}
+    reservations = get_active_reservations(environments, now)
+
+    panels = []
+    for environment in environments:
+        if release_visibility.includes(get_scope(environment)):
+            reservation = reservations.get(environment.pk)
+            window = next_windows.get(environment.pk)
+            panel = _build_panel(environment, freezes, reservation, window, release_visibility, internal_visibility)
+        else:
+            panel = _build_restricted_panel(environment, freezes)
+        panels.append(panel)
+    return _add_shared_accounts(panels, service.organisation_id, freezes)
+
+
+def _add_shared_accounts(
+    panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze]
+) -> list[EnvironmentPanel]:
+    """Return the panels with warnings about provider accounts that are shared with other environments.
+
+    Through a shared account, a connection can change production, or be blocked by another environment's freeze.
+    """
+    freeze_blocks = find_shared_blocks(freezes)
+    has_non_production = any(not panel.environment.is_production for panel in panels)
+    production_uses = list_production_uses(organisation_id) if has_non_production else []
+    return [
+        replace(
+            panel,
+            production_links=_list_production_links(panel.environment, production_uses),
+            shared_holds=_list_blocks_from_other_freezes(panel, freeze_blocks),
+        )
+        for panel in panels
+    ]
+
+
+def _list_production_links(
+    environment: Environment, production_uses: Sequence[AccountUse]
+) -> list[tuple[Connection, AccountUse]]:
+    """Return a non-production environment's connections that share a provider account with production.
+
+    Each is paired with the entry of `production_uses` that says which production environment uses that account.
+    """
+    if environment.is_production:
+        return []
+    bindings = environment.connections.all()
+    connections = {binding.role: binding.connection for binding in bindings}
+    uses_by_role = match_production_uses(production_uses, bindings)
+    # A connection that fills several roles is listed once.
+    uses_by_connection = {connections[role]: use for role, use in uses_by_role.items()}
+    return list(uses_by_connection.items())
+
+
+def _list_blocks_from_other_freezes(
+    panel: EnvironmentPanel, blocks: Sequence[SharedAccountBlock]
+) -> list[SharedAccountBlock]:
+    """Return the blocks that freezes of other environments place on this environment's connections."""
+    environment = panel.environment
+    connection_ids = {binding.connection_id for binding in environment.connections.all()}
+    return [block for block in blocks if block.connection.pk in connection_ids and not block.freeze.covers(environment)]
+
+
+def get_traffic_split(environment: Environment) -> list[TrafficSlot]:
+    """Return an environment's traffic split for the API. Calls no provider."""
+    environment.open_pins = list(environment.pins.filter(lifted_at=None))
+    recent_deployments = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_TARGETS])
+    return _list_traffic_slots(environment, recent_deployments)
+
+
+def _list_traffic_slots(environment: Environment, newest_first: Sequence[Deployment]) -> list[TrafficSlot]:
+    """Return the blue and green deployments with their shares of the traffic, or [] if there is no such pair."""
+    connection = get_hosting_connection(environment)
+    if connection and get_provider(connection.provider).requires_runner:  # a self-hosted server has no idle release
+        return []
+    return get_traffic_slots(environment.live, newest_first, get_current_host_report(environment))
+
+
+def _build_panel(
+    environment: Environment,
+    freezes: Sequence[Freeze],
+    reservation: Reservation | None,
+    window: ReleaseWindow | None,
+    release_visibility: Visibility,
+    internal_visibility: Visibility,
+) -> EnvironmentPanel:
+    """Build an environment's section of the service page, with its recent deployments as possible rollback targets.
+
+    The visibilities are the scopes in which the viewer may see releases and internal details.
+    """
+    targets = list_targets(environment, query_host=False, visibility=release_visibility)
+    deployments = [target.deployment for target in targets]
+    return EnvironmentPanel(
+        environment=environment,
+        pin=environment.open_pins[0] if environment.open_pins else None,
+        freezes=[freeze for freeze in freezes if freeze.covers(environment)],
+        history=[
+            HistoryRow(target, describe_changes(target.deployment), target.eligibility.describe(internal_visibility))
+            for target in targets
+        ],
+        live_status=get_live_status(environment),
+        traffic_slots=_list_traffic_slots(environment, deployments),
+        reservation=reservation,
+        window=window,
+    )
+
+
+def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze]) -> EnvironmentPanel:
+    covering_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
+    return EnvironmentPanel(
+        environment,
+        pin=None,
+        freezes=covering_freezes,
+        history=(),
+        live_status=get_live_status(environment),
+        shows_releases=False,
+    )
+
+
+def get_current_host_report(environment: Environment) -> Mapping[str, Any]:
+    """Return the stored result of the last query to the hosting provider, or {} if it failed or is outdated.
+
+    It is outdated if the live release changed, or a rollback pinned it, since. Prefetch `environment.open_pins`.
+    """
+    report = environment.host_report
+    if not report:
+        return {}
+    reported_at = parse_datetime(report["at"])
+    if reported_at is None or report["problem"]:
+        return {}
+    change_times = [environment.live_since, *(pin.since for pin in environment.open_pins)]
+    is_outdated = any(changed_at and reported_at < changed_at for changed_at in change_times)
+    return {} if is_outdated else report
