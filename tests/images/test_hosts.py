@@ -19,7 +19,7 @@ from apps.providers.simulation.hosts import GOOD_VERSION
 from apps.releases.targets.image_checks import check_due_images, check_environment
 from apps.releases.targets.image_lookup import ImageLookup
 from apps.releases.targets.probe import probe_targets
-from rollback_portal.sdk import ContainerImage, HostedDeployment
+from rollback_portal.sdk import ConnectionConfig, ContainerImage, HostedDeployment
 from rollback_portal.sdk.image_names import parse_image
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -85,7 +85,7 @@ def test_ecs_reports_the_recorded_digest_and_sidecars():
 
 def test_cloud_run_reports_its_ingress_container_first():
     containers = [{"image": "proxy:1"}, {"image": "web:1", "ports": [{"containerPort": 8080}]}]
-    release = build_release({"name": "revisions/web-1", "containers": containers})
+    release = build_release(ConnectionConfig("", {}, {}), {"name": "revisions/web-1", "containers": containers})
     assert [image.name for image in release.images] == ["web:1", "proxy:1"]
 
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 import hashlib
 import hmac
 import json
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol, runtime_checkable
@@ -66,16 +67,21 @@ def compute_fingerprint(key: bytes, name: str, value: str) -> str:
     return hmac.new(key, message, hashlib.sha256).hexdigest()[:FINGERPRINT_DIGITS]
 
 
-def fingerprint_variables(access: ConnectionConfig, values: Mapping[str, object]) -> tuple[Variable, ...] | None:
-    """Return `HostedDeployment.variables` for these values by name, or None if the connection has no key.
+def fingerprint_variables(
+    access: ConnectionConfig, values: Iterable[tuple[str, object]]
+) -> tuple[Variable, ...] | None:
+    """Return `HostedDeployment.variables` for these names and values, or None if the connection has no key.
 
-    A value can be any JSON data, such as a reference to a secret.
+    A value can be any JSON data, such as a reference to a secret. A name can repeat, as in several containers.
     """
     if not access.fingerprint_key:
         return None
+    values_by_name = defaultdict(list)
+    for name, value in values:
+        values_by_name[name].append(json.dumps(value, sort_keys=True))
     return tuple(
-        Variable(name, compute_fingerprint(access.fingerprint_key, name, json.dumps(values[name], sort_keys=True)))
-        for name in sorted(values)
+        Variable(name, compute_fingerprint(access.fingerprint_key, name, "\n".join(texts)))
+        for name, texts in sorted(values_by_name.items())
     )
 
 

@@ -183,7 +183,7 @@ def test_alias_has_one_identity_with_a_role_or_a_key(access: ConnectionConfig) -
 )
 def test_release_is_named_from_its_own_description(descriptions: list[str], version: str, commit: str) -> None:
     records = [{"FunctionName": "shop", "Version": "1", "Description": text} for text in descriptions]
-    release = versions.build_releases(records)[0]
+    release = versions.build_releases(ConnectionConfig("", {}, {}), records)[0]
     assert (release.version, release.commit) == (version, commit)
 
 

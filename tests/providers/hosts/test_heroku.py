@@ -190,3 +190,15 @@ def test_poll_of_a_settled_app_stays_within_its_request_budget(access: Connectio
     with record_exchanges(exchanges):
         HEROKU.live(access)
     assert len(exchanges) == HEROKU.rate_limit.requests_per_poll
+
+
+def test_only_a_config_release_changes_the_configuration(
+    access: ConnectionConfig, code_only_access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.run_action("heroku", "set_config", variables={"LOG_LEVEL": "debug"})
+    simulators.advance(60)
+    simulators.run_action("heroku", "push", version="v1.3.0")
+    simulators.advance(60)
+    deploy, config_change, earlier, *_ = HEROKU.deployments(access).deployments
+    assert deploy.configuration == config_change.configuration != earlier.configuration != ""
+    assert not any(release.configuration for release in HEROKU.deployments(code_only_access).deployments)

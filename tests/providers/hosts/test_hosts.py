@@ -11,6 +11,7 @@ from apps.providers.simulation import Simulators
 from apps.providers.simulation.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from apps.providers.simulation.storage import Storage
 from apps.providers.simulation.world import World
+from rollback_portal.sdk.capabilities.variables import diff_variables
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -279,3 +280,12 @@ def test_simulator_state_from_an_earlier_version_gains_the_new_keys() -> None:
     assert (state["held"], state["simulation"]["may_write"]) == (True, False)
     assert state["releases"]
     assert state["simulation"]["rollout_seconds"] == host.simulator.rollout_seconds
+
+
+@hosts_where(lambda host: host.slug in ("aws_ecs", "aws_lambda", "cloud_run"))
+def test_listing_names_changed_variables_without_their_values(host: Host, driver: HostDriver) -> None:
+    releases = host.provider.deployments(replace(driver.access, fingerprint_key=b"key")).deployments
+    changes = diff_variables(releases[1].variables, releases[0].variables)
+    assert {"API_KEY", "NEW_CHECKOUT"} <= {change.name for change in changes}
+    assert "simulated-key" not in repr(releases)
+    assert host.provider.deployments(driver.access).deployments[0].variables is None, "no key, so no fingerprints"

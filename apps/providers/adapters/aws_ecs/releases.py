@@ -15,10 +15,11 @@ from datetime import datetime
 from apps.providers.adapters.aws_ecs import client
 from apps.providers.adapters.aws_ecs.client import HistoryEntry, Json, get_resource_name
 from apps.providers.adapters.aws_ecs.strategies import REVERT_FAILED, Strategy, TrafficShift, fetch_traffic_shift
-from apps.providers.adapters.aws_ecs.task_definitions import get_container, get_origin
+from apps.providers.adapters.aws_ecs.task_definitions import collect_variables, get_container, get_origin
 from rollback_portal.sdk.api_client import require_timestamp
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.images import ContainerImage
+from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.image_names import split_image
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -112,7 +113,7 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
     is_unfinished = current_deployment.get("rolloutState") == "IN_PROGRESS" or has_old_tasks or is_shifting
     is_rolling_out = is_unfinished and current.reference not in failures
     return HostState(
-        releases=_build_releases(details, serving),
+        releases=_build_releases(access, details, serving),
         serving=serving,
         desired=current.reference,
         resource=details,
@@ -304,12 +305,17 @@ def _describe_problem(service: Json) -> str:
     return f"{running} of {desired} tasks are running." if lacks_tasks else ""
 
 
-def _build_releases(details: ServiceDetails, serving: dict[str, float]) -> tuple[HostedDeployment, ...]:
+def _build_releases(
+    access: ConnectionConfig, details: ServiceDetails, serving: dict[str, float]
+) -> tuple[HostedDeployment, ...]:
     """Group the rollouts into releases, newest first."""
     releases = []
     used_versions: set[str] = set()
     for reference in dict.fromkeys(rollout.reference for rollout in details.rollouts):
         release = _build_release(details, reference, used_versions)
+        if definitions := details.list_definitions(reference):
+            values = [(name, value) for _, name, value in sorted(collect_variables(definitions[0]))]
+            release = replace(release, variables=fingerprint_variables(access, values))
         # A blue/green or canary deployment takes traffic before ECS reports it as successful.
         if details.strategy.shifts_traffic and reference in serving:
             release = replace(release, served_production=True)

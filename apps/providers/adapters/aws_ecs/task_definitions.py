@@ -61,10 +61,10 @@ def hash_content(definition: Json) -> str:
 
 def list_changed_variables(current: Json, target: Json) -> list[str]:
     """Return the names of the variables and secret references that differ between two definitions."""
-    return sorted({name for _, name, _ in _collect_variables(current) ^ _collect_variables(target)})
+    return sorted({name for _, name, _ in collect_variables(current) ^ collect_variables(target)})
 
 
-def _collect_variables(definition: Json) -> set[tuple[str, str, str]]:
+def collect_variables(definition: Json) -> set[tuple[str, str, str]]:
     """Return `(container, name, value)` for each environment variable. A secret's value is its reference."""
     return {
         (container["name"], variable["name"], variable.get("value") or variable.get("valueFrom", ""))

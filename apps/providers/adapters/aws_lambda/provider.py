@@ -161,7 +161,7 @@ class AwsLambda(HostingProvider[Alias]):
         published = client.list_versions(access)
         releases = tuple(
             release
-            for index, release in enumerate(versions.build_releases(published))
+            for index, release in enumerate(versions.build_releases(access, published))
             if index < MAX_RELEASES or release.reference in serving
         )
         resource = Alias(

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 
 from apps.providers.adapters.aws_lambda.client import Record
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.variables import fingerprint_variables
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
@@ -25,7 +27,7 @@ COMPARED_SETTINGS = {
 }
 
 
-def build_releases(versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
+def build_releases(access: ConnectionConfig, versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
     """Convert Lambda versions to releases, taking a version name and a commit hash from each description.
 
     A version that is published without a description inherits the function's, so only unique descriptions are parsed.
@@ -39,6 +41,7 @@ def build_releases(versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
         qualified_name = sanitise_text(f"{version['FunctionName']}:{version['Version']}")
         version_name = next(filter(VERSION_RE.fullmatch, words), qualified_name)
         commit = next(filter(COMMIT_RE.fullmatch, words), "")
+        values = dig(version, "Environment", "Variables") or {}
         release = HostedDeployment(
             version["Version"],
             parse_timestamp(version.get("LastModified") or ""),
@@ -47,6 +50,7 @@ def build_releases(versions: Sequence[Record]) -> tuple[HostedDeployment, ...]:
             version=version_name,
             commit=commit,
             message=description,
+            variables=None if dig(version, "Environment", "Error") else fingerprint_variables(access, values.items()),
         )
         releases.append(release)
     return tuple(releases)

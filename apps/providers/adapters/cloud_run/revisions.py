@@ -7,6 +7,8 @@ from typing import Any
 
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.images import ContainerImage
+from rollback_portal.sdk.capabilities.variables import fingerprint_variables
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
@@ -35,7 +37,7 @@ def describe_condition(condition: Mapping[str, object]) -> str:
     return f"Cloud Run reports: “{reason}”." if reason else "Cloud Run gives no reason."
 
 
-def build_release(revision: Revision) -> HostedDeployment:
+def build_release(access: ConnectionConfig, revision: Revision) -> HostedDeployment:
     """Return a revision as a release. Its version is the image tag, if Cloud Run has kept one."""
     states = {condition.get("type"): condition.get("state") for condition in revision.get("conditions", ())}
     is_ready = states.get("Ready") == SUCCEEDED and not get_failure(revision)
@@ -44,6 +46,7 @@ def build_release(revision: Revision) -> HostedDeployment:
     ingress = next((container for container in containers if container.get("ports")), containers[0])
     image, _, digest = ingress.get("image", "").partition("@")
     _, _, tag = get_short_name(image).partition(":")
+    values = [(name, variable) for (_, name), variable in _get_variables(revision).items()]
     return HostedDeployment(
         get_short_name(revision["name"]),
         parse_timestamp(revision.get("createTime", "")),
@@ -56,6 +59,7 @@ def build_release(revision: Revision) -> HostedDeployment:
         immutable_id=sanitise_text(revision.get("uid")),
         image_digest=sanitise_text(digest),
         images=_list_images([ingress, *containers]),  # puts the main image first; duplicates are removed
+        variables=fingerprint_variables(access, values),
     )
 
 

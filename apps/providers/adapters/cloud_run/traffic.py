@@ -64,7 +64,7 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
 
     follows_latest = any(_follows_latest(target) for target in traffic if target.get("percent"))
     return HostState(
-        releases=tuple(map(build_release, revisions.values())),
+        releases=tuple(build_release(access, revision) for revision in revisions.values()),
         serving=serving if is_serving_known else {},
         desired=_get_desired_revision(service),
         resource=service,

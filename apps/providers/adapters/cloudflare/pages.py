@@ -11,6 +11,7 @@ from apps.providers.adapters.cloudflare.project import Project, ProjectState
 from rollback_portal.sdk.api_client import Query, quote_path_segment
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig, ResolvedParameters
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
@@ -65,7 +66,7 @@ def read_state(access: ConnectionConfig) -> ProjectState:
     live_id = live["id"] if live and live["id"] in deployed_by_id else ""
     newest_first = sorted(deployed_by_id.values(), key=lambda entry: entry["created_on"], reverse=True)
     return HostState(
-        releases=tuple(map(_parse_deployment, newest_first)),
+        releases=tuple(_parse_deployment(access, entry) for entry in newest_first),
         serving={live_id: 100} if live_id else {},  # percent of traffic
         desired=live_id,
         resource=Project(
@@ -143,7 +144,7 @@ def _get_variables(deployment: Mapping[str, Any]) -> Bindings:
     return {name: variable for name, variable in (deployment.get("env_vars") or {}).items() if variable}
 
 
-def _parse_deployment(deployment: Mapping[str, Any]) -> HostedDeployment:
+def _parse_deployment(access: ConnectionConfig, deployment: Mapping[str, Any]) -> HostedDeployment:
     source = dig(deployment, "deployment_trigger", "metadata") or {}
     return HostedDeployment(
         reference=deployment["id"],
@@ -156,4 +157,5 @@ def _parse_deployment(deployment: Mapping[str, Any]) -> HostedDeployment:
         message=sanitise_text(source.get("commit_message")),
         is_candidate=True,
         version=sanitise_text(deployment.get("short_id")),
+        variables=fingerprint_variables(access, _get_variables(deployment).items()),
     )

@@ -199,6 +199,28 @@ def _get_commits_by_artifact(releases: Sequence[Json]) -> dict[tuple[str, ...], 
     return commits
 
 
+def _get_configurations(releases: Sequence[Json], references: Mapping[str, str]) -> dict[str, str]:
+    """Map each release ID to that of the release that last changed its config vars or add-ons, or the oldest listed.
+
+    Such a release keeps the previous build, and is neither a deploy nor a rollback. `releases` is newest first.
+    """
+    configurations: dict[str, str] = {}
+    previous = None
+    for release in reversed(releases):
+        description = release["description"]
+        sets_build = DEPLOY_DESCRIPTION_RE.fullmatch(description) or COPY_DESCRIPTION_RE.fullmatch(description)
+        artifact = get_artifact(release)
+        if original_configuration := configurations.get(references[release["id"]]):  # a rollback restores it
+            configurations[release["id"]] = original_configuration
+        elif previous and (sets_build or not artifact or artifact != get_artifact(previous)):
+            configurations[release["id"]] = configurations[previous["id"]]
+        else:
+            configurations[release["id"]] = release["id"]
+        if release["status"] == "succeeded":
+            previous = release
+    return configurations
+
+
 def _build_releases(
     access: ConnectionConfig, releases: Sequence[Json], references: Mapping[str, str]
 ) -> tuple[HostedDeployment, ...]:
@@ -211,6 +233,8 @@ def _build_releases(
         original_id = references[release["id"]]
         aliases_by_original.setdefault(original_id, []).extend([release["id"], f"v{release['version']}"])
     commit_by_artifact = _get_commits_by_artifact(releases)
+    # A code-only rollback cannot restore a configuration, so the portal must not propose that.
+    configurations = {} if is_code_only(access) else _get_configurations(releases, references)
 
     deployments = []
     for release in releases:
@@ -232,6 +256,7 @@ def _build_releases(
             is_candidate=is_candidate,
             version=f"v{release['version']}",
             aliases=tuple(alias for alias in aliases_by_original[release["id"]] if alias != release["id"]),
+            configuration=configurations.get(release["id"], ""),
         )
         deployments.append(deployment)
     return tuple(deployments)

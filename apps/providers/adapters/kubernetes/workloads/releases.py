@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from apps.providers.adapters.kubernetes.gitops import lookup
@@ -11,6 +11,7 @@ from apps.providers.adapters.kubernetes.workloads.resources import Workload, fet
 from apps.providers.adapters.kubernetes.workloads.revisions import Revision
 from apps.providers.adapters.kubernetes.workloads.stuck_rollouts import stuck_reason
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
 
 
@@ -19,11 +20,11 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     pods = digests.list_pods_if_readable(access, workload)
-    return HostedDeployments(_list_hosted_deployments(workload, history, pods), is_complete=True)
+    return HostedDeployments(_list_hosted_deployments(access, workload, history, pods), is_complete=True)
 
 
 def _list_hosted_deployments(
-    workload: Workload, history: Sequence[Revision], pods: Sequence[Mapping[str, object]]
+    access: ConnectionConfig, workload: Workload, history: Sequence[Revision], pods: Sequence[Mapping[str, object]]
 ) -> tuple[HostedDeployment, ...]:
     oldest_first = sorted(history, key=lambda revision: int(revision.reference))
     weights = _get_revision_weights(workload, history)
@@ -32,7 +33,9 @@ def _list_hosted_deployments(
         (revision.reference, images.get_version(revision.template, name)) for revision in oldest_first
     )
     return tuple(
-        _build_hosted_deployment(revision, version_labels, workload, pods, is_live=revision.reference in weights)
+        _build_hosted_deployment(
+            access, revision, version_labels, workload, pods, is_live=revision.reference in weights
+        )
         for revision in reversed(oldest_first)
     )
 
@@ -46,7 +49,7 @@ def live(access: ConnectionConfig) -> LiveRelease:
     served = revisions.find_by_name_or_number(report.served_reference, history)
     return replace(
         report,
-        deployments=_list_hosted_deployments(workload, history, pods),
+        deployments=_list_hosted_deployments(access, workload, history, pods),
         processes=processes.list_unstable(revisions.filter_pods(pods, served)) if pods and served else None,
     )
 
@@ -115,7 +118,17 @@ def _get_traffic_shares(weights: Mapping[str, int]) -> dict[str, float]:
     return {reference: round(100 * weight / total, 1) for reference, weight in weights.items()}
 
 
+def _iter_variables(template: object) -> Iterator[tuple[str, object]]:
+    """Yield a pod template's variables. The ConfigMaps and Secrets that it imports count as one, named `envFrom`."""
+    for container in images.list_containers(template):
+        for variable in container.get("env") or ():
+            yield variable["name"], variable
+        for source in container.get("envFrom") or ():
+            yield "envFrom", source
+
+
 def _build_hosted_deployment(
+    access: ConnectionConfig,
     revision: Revision,
     version_labels: Mapping[str, str],
     workload: Workload,
@@ -141,4 +154,5 @@ def _build_hosted_deployment(
         image_digest=digests.get_revision_digest(workload, revision, pods),
         history_started_at=workload.created_at,
         images=images.list_pulled_images([revision.template], image, current_image),
+        variables=fingerprint_variables(access, _iter_variables(revision.template)),
     )
