@@ -40,10 +40,11 @@ def lock_alerts(connection: Connection) -> None:
     advisory_lock(f"alerts:{connection.pk}")
 
 
-def lock_and_load(connection: Connection, *, keys: Iterable[str]) -> dict[str, Alert]:
-    """Return the newest alert for each key. An advisory lock serializes the connection's deliveries."""
+def lock_and_load(connection: Connection, *, keys: Iterable[str], series: Iterable[str] = ()) -> dict[str, Alert]:
+    """Return the newest alert for each key, and the firing alerts of `series`. Takes the connection's advisory lock."""
     lock_alerts(connection)
-    rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer(*PAGING_FIELDS)
+    is_requested = Q(key__in=list(keys)) | Q(series__in=list(series), ended_at=None)
+    rows = Alert.objects.filter(is_requested, connection=connection).defer(*PAGING_FIELDS)
     # An alert that is still firing has no `ended_at`. Postgres sorts NULL first in descending order, so that row wins.
     newest = rows.order_by("key", "-ended_at", "-received_at").distinct("key")
     alerts = {row.key: row for row in newest}

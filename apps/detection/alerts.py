@@ -66,11 +66,12 @@ def ingest_alerts(
     if not newest:
         return []
     with transaction.atomic():
-        stored_alerts = alert_storage.lock_and_load(connection, keys=newest)
+        series = {notification.series for notification in newest.values() if notification.series}
+        stored_alerts = alert_storage.lock_and_load(connection, keys=newest, series=series)
         batch = _Batch(connection, stored_alerts, is_duplicate=is_duplicate)
         for notification in newest.values():
             batch.add(notification)
-        return batch.save()
+        return [row for row in batch.save() if row.key in newest]
 
 
 def get_suppressed_alerts() -> QuerySet[Alert]:
@@ -128,8 +129,15 @@ class _Batch:
     def add(self, notification: Notification) -> None:
         """Update the alert's state from the notification, unless that is stale."""
         row = self.rows.get(notification.key)
+        if notification.series:
+            self._end_earlier_firings(notification)
         if not notification.fires:
             self._resolve(row, notification)
+        elif self._is_superseded(notification):
+            if row is None:
+                self._store_early_resolution(notification)
+            else:
+                self._mark_late(row, "the alert had already fired again")
         elif row is None:
             self.firing.append(self._create(notification))
         elif _is_separate_outage(row, notification):
@@ -205,13 +213,29 @@ class _Batch:
 
     def _start_separate_firing(self, row: Alert, notification: Notification) -> None:
         """Store a new firing of an alert whose stored firing, `row`, belongs to an earlier outage."""
-        if row.ended_at is None:  # its resolution was lost
-            # End it when it was last known to fire, but no later than the start of the new firing.
-            new_firing_started_at = notification.began_at or notification.at or self.now
-            row.ended_at = min(row.last_received_at, new_firing_started_at)
-            row.changed_at = self.now
+        if row.ended_at is None:
+            self._end_without_resolution(row, notification)
         self.previous_firings[row.key] = row
         self.firing.append(self._create(notification))
+
+    def _end_without_resolution(self, row: Alert, new_firing: Notification) -> None:
+        """End an alert whose resolution was lost: when it was last known to fire, but not after the new firing."""
+        row.ended_at = min(row.last_received_at, new_firing.began_at or new_firing.at or self.now)
+        row.changed_at = self.now
+
+    def _end_earlier_firings(self, notification: Notification) -> None:
+        """End the alerts of the notification's series that have another key and were last reported before it."""
+        for row in self.rows.values():
+            is_other_firing = row.series == notification.series and row.key != notification.key
+            if is_other_firing and row.ended_at is None and _is_older(row.reported_at, notification.at):
+                self._end_without_resolution(row, notification)
+
+    def _is_superseded(self, notification: Notification) -> bool:
+        """Return whether a later firing of the notification's series is already stored."""
+        if not notification.series or notification.at is None:
+            return False
+        series = Alert.objects.filter(connection=self.connection, series=notification.series)
+        return series.filter(reported_at__gt=notification.at).exclude(key=notification.key).exists()
 
     def _match_rules(self) -> list[tuple[Alert, RuleMatch]]:
         """Pair each firing alert with its rule match, and lock the matched environments."""
@@ -247,6 +271,7 @@ class _Batch:
             organisation_id=self.connection.organisation_id,
             connection=self.connection,
             key=notification.key,
+            series=notification.series,
             title=notification.title,
             labels=dict(notification.labels),
             url=notification.url,

@@ -72,6 +72,7 @@ class Alert(OrganisationRow):
 
     connection = TenantForeignKey("providers.Connection", related_name="+")
     key = models.CharField(max_length=200)
+    series = models.CharField(max_length=200, blank=True, default="", db_default="")  # if each firing has a new key
     title = models.CharField(max_length=200)
     labels = models.JSONField(default=dict)
     url = models.CharField(max_length=500, blank=True)

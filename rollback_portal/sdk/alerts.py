@@ -35,6 +35,9 @@ class Alert:
     `at` is the source's timestamp for this state change. Deliveries can be late or out of order, so ordering uses it
     instead of the time of receipt. `repeats` means that a notification has no timestamp of its own: the source resends
     it unchanged, so each delivery shows that the alert is still firing.
+
+    `series` is for a source that gives each firing a new key. It identifies what is monitored, which has one firing at
+    a time, so a notification ends the earlier firings of its series.
     """
 
     key: str
@@ -45,6 +48,7 @@ class Alert:
     began_at: datetime | None = None
     at: datetime | None = None
     repeats: bool = False
+    series: str = ""
 
     def __post_init__(self) -> None:
         """Drop implausible times, also from adapters that do not use `build_alert`."""
@@ -61,6 +65,7 @@ def build_alert(
     url: object = "",
     began_at: object = None,
     at: object = None,
+    series: object = "",
 ) -> list[Alert]:
     """Build an alert from untrusted values. Return it in a list, which is empty if `key` is missing.
 
@@ -95,6 +100,7 @@ def build_alert(
             began_at=started_at,
             at=started_at if is_resent_unchanged else reported_at,
             repeats=is_resent_unchanged,  # each delivery then counts as evidence that the alert is still firing
+            series=clean_text(series),
         )
     ]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import datetime, timedelta
+from itertools import permutations
 from typing import Any
 
 import pytest
@@ -323,3 +324,50 @@ def test_retention(source: Connection, commander: Any, monkeypatch: pytest.Monke
     Incident.objects.update(started_at=long_ago, resolved_at=long_ago)
     retention.delete_expired()
     assert str(Alert.objects.get().pk) == Event.objects.get(kind="alert.told").subject_id
+
+
+def send_cycle(source: Connection, cycle: str, transition: str, minute: int, **fields: object) -> None:
+    date = str(int((STARTED_AT + timedelta(minutes=minute)).timestamp() * 1000))
+    payload = {"transition": transition, "cycle": cycle, "date": date, "monitor": "12", "scope": "env:prod,host:a"}
+    alerts.handle_webhook(None, connection=source, payload=payload | fields)
+
+
+@pytest.fixture
+def datadog(environment: Any) -> Connection:
+    connection = connect(environment, "datadog")
+    create_rule(environment, connection, env="prod")
+    return connection
+
+
+def test_new_datadog_cycle_ends_the_previous_one_in_any_delivery_order(datadog: Connection) -> None:
+    deliveries = [("old", "Triggered", 0), ("old", "Re-Triggered", 1), ("new", "Triggered", 2)]
+    for monitor, order in enumerate(permutations(deliveries)):
+        for cycle, transition, minute in order:
+            send_cycle(datadog, f"{cycle}-{monitor}", transition, minute, monitor=monitor)
+        assert [alert.key for alert in Alert.objects.firing()] == [f"new-{monitor}"], order
+        send_cycle(datadog, f"new-{monitor}", "Recovered", 3, monitor=monitor)
+    assert not Alert.objects.firing().exists()
+
+
+def test_late_datadog_recovery_ends_only_its_own_cycle(datadog: Connection) -> None:
+    send_cycle(datadog, "old", "Triggered", 0)
+    send_cycle(datadog, "new", "Triggered", 2, scope="host:a, env:prod")
+    assert Alert.objects.firing().get().key == "new"
+    send_cycle(datadog, "old", "Recovered", 1)
+    assert Alert.objects.firing().get().key == "new"
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ({}, {"monitor": "13"}),
+        ({}, {"scope": "env:prod,host:b"}),
+        ({}, {"date": None}),
+        ({"monitor": None}, {"monitor": None}),  # the payload template of 0.6.0
+        ({"scope": None}, {"scope": None}),
+    ],
+)
+def test_datadog_cycle_does_not_end_a_possibly_unrelated_one(datadog: Connection, first: Any, second: Any) -> None:
+    send_cycle(datadog, "old", "Triggered", 0, **first)
+    send_cycle(datadog, "new", "Triggered", 2, **second)
+    assert Alert.objects.firing().count() == 2

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -35,4 +36,14 @@ class DatadogWebhookScheme(SharedSecretScheme):
             url=payload.get("link"),
             began_at=None if is_reminder else date,
             at=date,
+            series=_identify_series(payload),
         )
+
+
+def _identify_series(payload: Mapping[str, object]) -> str:
+    """Return an ID for the monitor and scope, or "" if the payload template lacks either."""
+    monitor_id, scope = clean_text(payload.get("monitor")), payload.get("scope")
+    if not monitor_id.isdigit() or not isinstance(scope, str):
+        return ""
+    tags = sorted(tag.strip() for tag in scope.split(","))
+    return hashlib.sha256(ascii((monitor_id, tags)).encode()).hexdigest()  # a scope can be too long to store
