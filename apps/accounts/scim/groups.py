@@ -43,7 +43,7 @@ class GroupStore:
     def to_resource(self, group: ScimGroup) -> Group:
         member_ids = sorted(_get_member_ids(group)) if self.includes_members else []
         members = [{"value": str(member_id), "$ref": f"Users/{member_id}"} for member_id in member_ids]
-        resource = Group.model_validate({"displayName": group.name, "members": members or None})
+        resource = Group.model_validate({"displayName": group.name, "members": members})
         resource.id = str(group.pk)
         resource.external_id = group.external_id
         resource.meta = scim.Meta(resource_type="Group", created=group.created_at, last_modified=group.updated_at)

@@ -65,6 +65,13 @@ class Group(scim.Group):
 
     members: list[Member] | None = None  # type: ignore[assignment]
 
+    def _drop_empty_values(self, serialized: dict[str, Any]) -> None:
+        """Keep an empty `members`, which the library omits. Without it, authentik adds no one when it reconciles."""
+        is_empty_group = serialized.get("members") == []
+        super()._drop_empty_values(serialized)
+        if is_empty_group:
+            serialized["members"] = []
+
 
 UserResource: Any = User[EnterpriseUser]
 

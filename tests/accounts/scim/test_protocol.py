@@ -82,6 +82,15 @@ def test_entra_user_requests(idp, ada):
     assert idp.find_ids("Users", 'userName eq "kimberly@tenant.example"') == [str(kim.pk)]
 
 
+def test_empty_group_lists_no_members_unless_they_are_excluded(idp):
+    group_id = idp.create_group("Ops")
+    assert idp.send("get", f"Groups/{group_id}")["members"] == []
+    assert idp.send("get", "Groups")["Resources"][0]["members"] == []
+    for query in ("excludedAttributes=members", "attributes=displayName"):
+        assert "members" not in idp.send("get", f"Groups/{group_id}?{query}")
+        assert "members" not in idp.send("get", f"Groups?{query}")["Resources"][0]
+
+
 def test_entra_group_requests(idp, rae, sam):
     schemas = [GROUP_SCHEMA, "http://schemas.microsoft.com/2006/11/ResourceManagement/ADSCIM/2.0/Group"]
     group_id = idp.create_group("Ops", schemas=schemas, externalId="8f1d", meta={"resourceType": "Group"})
