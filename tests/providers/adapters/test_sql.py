@@ -1,6 +1,7 @@
 """SQL adapter: scripts are atomic, outcomes are accurate, and nothing runs until the operator enables it."""
 
 import os
+import re
 import socket
 import ssl
 import threading
@@ -11,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import certifi
 import psycopg
 import pytest
 
@@ -751,6 +753,25 @@ def test_certificate_is_verified_against_requested_host(
     outcome = sql.apply(replace(access, settings=tls_settings), build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is kind, outcome.message
     assert "certificate" in outcome.message or kind is OutcomeKind.SUCCEEDED
+
+
+def test_ca_setting_takes_a_bundle_of_several_certificates(
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, relay: Relay, tmp_path: Path
+) -> None:
+    """A regional RDS bundle has about 4,600 characters."""
+    file = write_certificate(tmp_path, "127.0.0.1")
+    relay.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    relay.tls.load_cert_chain(file)
+    pem_re = re.compile(r"-+BEGIN CERTIFICATE.*?END CERTIFICATE-+\n", re.DOTALL)
+    bundle = ""
+    for public_certificate in pem_re.findall(certifi.contents()):
+        if len(bundle) < 4600:
+            bundle += public_certificate
+    bundle += pem_re.findall(file.read_text())[0]
+    form_values = {"user": get_user(), "ca_certificate": bundle.replace("\n", "\r\n")}
+    tls_settings = validate.clean_fields(sql.settings, form_values, "settings")
+    outcome = sql.apply(replace(access, settings=tls_settings), build_script_call(FIX_SQL), attempt_context)
+    assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
 def test_password_echoed_by_server_is_masked(
