@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from apps.providers.adapters.neon import client
 from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
@@ -514,6 +515,14 @@ def test_all_operation_pages_are_read_regardless_of_order(
         MINIMAL_ACCESS, base_url=serve(respond_by_route({**branch_routes, f"GET {ROOT}/operations": oldest_first})).url
     )
     assert neon.verify(raw_access, RESTORE_TO_LSN, attempt_context).status is VerificationStatus.NOT_YET
+
+
+def test_operation_list_beyond_the_page_limit_is_an_error(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "MAX_PAGES", 2)
+    pages = [respond_with(200, {"operations": [{"id": "op"}], "pagination": {"cursor": cursor}}) for cursor in "ab"]
+    raw_access = replace(MINIMAL_ACCESS, base_url=serve(respond_in_sequence(*pages)).url)
+    with pytest.raises(ProviderError, match="in full"):
+        client.list_operations(raw_access, since=datetime.now(UTC))
 
 
 @pytest.mark.parametrize("body", [{}, [], None, {"branches": {}}, {"branches": [7]}, {"branches": [{"id": "br-1"}]}])

@@ -137,7 +137,7 @@ def _build_ruleset(access: ConnectionConfig, branch: str) -> dict[str, object]:
 def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[object]:
     """Return the portal's rulesets for a branch, active ones first. Raises ProviderError."""
     query = {"includes_parents": "false"}
-    rulesets = list(paginate(access, "/rulesets", query, subject="The rulesets"))
+    rulesets = list(paginate(access, "/rulesets", query, subject="The rulesets", in_full=True))
     if any(not isinstance(dig(ruleset, "name"), str) for ruleset in rulesets):
         raise ProviderError("Unexpected response from GitHub: expected a list of rulesets.")
     matches = [ruleset for ruleset in rulesets if dig(ruleset, "name") == get_ruleset_name(branch)]

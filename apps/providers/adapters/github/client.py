@@ -167,11 +167,13 @@ def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = 
     return response.json()
 
 
-def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", subject: str = "") -> Iterator[object]:
+def paginate(
+    access: ConnectionConfig, path: str, query: Query, key: str = "", subject: str = "", *, in_full: bool = False
+) -> Iterator[object]:
     """Yield a list's entries in GitHub's order (newest first), up to three pages. Raises ProviderError.
 
     `key` names the list if the response wraps it in an object, and `subject` describes it in error messages. Pages are
-    requested by number; the URL in the Link header is never followed.
+    requested by number; the URL in the Link header is never followed. With `in_full`, a longer list is an error.
     """
 
     def fetch_page(number: int) -> Page[object, int]:
@@ -185,7 +187,8 @@ def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", s
         has_next_page = 'rel="next"' in response.headers.get("link", "")
         return Page(entries, number + 1 if has_next_page else None)
 
-    return iter_items(fetch_page, start=1, max_pages=MAX_PAGES)
+    limit_error = f"{subject} could not be read in full: the limit is {MAX_PAGES} pages." if in_full else ""
+    return iter_items(fetch_page, start=1, max_pages=MAX_PAGES, limit_error=limit_error)
 
 
 def get_graphql_config(access: ConnectionConfig) -> ConnectionConfig:

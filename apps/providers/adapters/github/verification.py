@@ -59,7 +59,7 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, objec
     if not isinstance(statuses, list):
         raise ProviderError("Unexpected response from GitHub: expected a combined status.")
     path = f"/commits/{sha}/check-runs"
-    check_runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list"))
+    check_runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list", in_full=True))
 
     # Each check is a pair of "done" (passed) or "failed", and a description.
     checks = [_build_reading(dig(status, "context"), dig(status, "state")) for status in statuses]

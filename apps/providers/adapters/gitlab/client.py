@@ -159,8 +159,10 @@ def get_project(access: ConnectionConfig) -> object:
     return get_json(access, "", subject="The project")
 
 
-def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) -> Iterator[Any]:
-    """Yield the items of a list endpoint in GitLab's order, up to `MAX_PAGES` pages. Raises ProviderError."""
+def paginate(
+    access: ConnectionConfig, path: str, query: Query, subject: str, *, in_full: bool = False
+) -> Iterator[Any]:
+    """Yield up to `MAX_PAGES` pages of a list. Raises ProviderError, with `in_full` also if there are more."""
 
     def fetch_page(number: str) -> Page[object, str]:
         response = API.read(access, get_project_path(access) + path, {**query, "per_page": PER_PAGE, "page": number})
@@ -172,7 +174,8 @@ def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) ->
         next_number = response.headers.get("x-next-page", "").strip()
         return Page(items, next_number if next_number.isdigit() else None)
 
-    return iter_items(fetch_page, start="1", max_pages=MAX_PAGES)
+    limit_error = f"{subject} could not be read in full: the limit is {MAX_PAGES} pages." if in_full else ""
+    return iter_items(fetch_page, start="1", max_pages=MAX_PAGES, limit_error=limit_error)
 
 
 def send_write(

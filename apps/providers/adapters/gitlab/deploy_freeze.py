@@ -32,7 +32,7 @@ PORTAL_FREEZE_PERIOD = {"freeze_start": "0 0 1 1 *", "freeze_end": "59 23 31 12 
 
 def list_periods(access: ConnectionConfig) -> list[object]:
     """Return all freeze periods of the project. Raises ProviderError."""
-    periods = list(paginate(access, "/freeze_periods", {}, "The freeze periods"))
+    periods = list(paginate(access, "/freeze_periods", {}, "The freeze periods", in_full=True))
     if any(not isinstance(dig(period, "freeze_start"), str) for period in periods):
         raise ProviderError("Unexpected response from GitLab: expected a list of freeze periods.")
     return periods

@@ -49,7 +49,8 @@ def check_commit_status(access: ConnectionConfig, params: Mapping[str, object]) 
     """Check the latest status of each job and external system. Jobs that are allowed to fail count as passed."""
     branch = str(params.get("branch") or refs.get_production_branch(access))
     sha = _resolve_sha(access, branch, params.get("commit"))
-    statuses = list(paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The commit statuses"))
+    path = f"/repository/commits/{sha}/statuses"
+    statuses = list(paginate(access, path, {"ref": branch}, "The commit statuses", in_full=True))
     if any(not isinstance(dig(status, "status"), str) for status in statuses):
         raise ProviderError("Unexpected response from GitLab: expected a list of statuses.")
     if not statuses:

@@ -154,9 +154,11 @@ def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: 
 
         offset += len(items)
         total = dig(body, "total")
-        has_more = isinstance(total, int) and offset < min(total, MAX_LIST_ITEMS)
+        has_more = isinstance(total, int) and offset < total
         if not items or not has_more:
             return
+        if offset >= MAX_LIST_ITEMS:
+            raise ProviderError(f"{subject} could not be read in full: the limit is {MAX_LIST_ITEMS} items.")
 
 
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:

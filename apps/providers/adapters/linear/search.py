@@ -142,7 +142,7 @@ def get_user_id(access: ConnectionConfig, email: str) -> str:
 def _fetch_all_nodes(
     access: ConnectionConfig, query: str, parent_id: str, parent_field: str, connection_field: str, subject: str
 ) -> list[object]:
-    """Fetch up to `MAX_PAGES` pages of a GraphQL connection. Raises AccessDeniedError if its parent is missing."""
+    """Fetch every page of a GraphQL connection. Raises AccessDeniedError if its parent is missing."""
 
     def fetch_page(cursor: str | None) -> Page[object, str | None]:
         parent = dig(run_query(access, query, {"id": parent_id, "after": cursor}, subject), parent_field)
@@ -156,4 +156,5 @@ def _fetch_all_nodes(
         page_info = dig(parent, connection_field, "pageInfo")
         return Page(nodes, dig(page_info, "endCursor") if dig(page_info, "hasNextPage") else None)
 
-    return list(iter_items(fetch_page, start=None, max_pages=MAX_PAGES))
+    limit_error = f"{subject} could not be read in full: the limit is {MAX_PAGES} pages."
+    return list(iter_items(fetch_page, start=None, max_pages=MAX_PAGES, limit_error=limit_error))

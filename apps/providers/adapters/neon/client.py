@@ -74,30 +74,28 @@ def list_snapshots(access: ConnectionConfig) -> list[Record]:
 def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Record]:
     """Return the operations created at or after `since`, or the first page if it is None.
 
-    Reads at most MAX_PAGES pages. Raises ProviderError.
+    Raises ProviderError, also if there are too many to read.
     """
-    path = f"{project_path(access)}/operations"
-    operations: list[Record] = []
-    cursor = ""
-    for _ in range(MAX_PAGES):
-        body = get_json(access, path, "The operation list", {"limit": PAGE_SIZE, "cursor": cursor})
+
+    def fetch_page(cursor: str) -> Page[Record, str]:
+        query: Query = {"limit": PAGE_SIZE, "cursor": cursor}
+        body = get_json(access, f"{project_path(access)}/operations", "The operation list", query)
         page = dig(body, "operations")
         if not isinstance(page, list):
             raise ProviderError("Unexpected response from Neon: expected a list of operations.")
         if since is None:
-            return page
+            return Page(page, None)
 
         recent_operations = [operation for operation in page if not _predates(operation, since)]
-        operations += recent_operations
         next_cursor = str(dig(body, "pagination", "cursor") or "")
         has_older_operations = len(recent_operations) < len(page)
         # Neon does not document the order, so check it before assuming that later pages are older still.
         reached_cutoff = has_older_operations and _is_newest_first(page)
-        is_last_page = not page or next_cursor in ("", cursor)
-        if reached_cutoff or is_last_page:
-            break
-        cursor = next_cursor
-    return operations
+        is_last_page = not page or next_cursor == cursor
+        return Page(recent_operations, None if reached_cutoff or is_last_page else next_cursor)
+
+    limit_error = f"The operation list could not be read in full: the limit is {MAX_PAGES} pages."
+    return list(iter_items(fetch_page, start="", max_pages=MAX_PAGES, limit_error=limit_error))
 
 
 def _predates(operation: Record, cutoff: datetime) -> bool:

@@ -326,6 +326,20 @@ def test_commit_without_statuses_fails_check(hub: Provider, serve: Serve) -> Non
     assert (result.passed, "No checks reported" in result.message) == (False, True)
 
 
+def test_commit_does_not_pass_with_unread_check_runs(hub: Provider, serve: Serve) -> None:
+    root = f"/repos/acme/portal/commits/{'a' * 40}"
+    branch = {"ref": "refs/heads/main", "object": {"sha": "a" * 40}}
+    check_runs = {"check_runs": [{"name": "lint", "conclusion": "success"}]}
+    routes = {
+        "GET /repos/acme/portal/git/ref/heads/main": respond_with(200, branch),
+        f"GET {root}/status": respond_with(200, {"state": "pending", "statuses": []}),
+        f"GET {root}/check-runs": respond_with(200, check_runs, {"Link": '<?page=2>; rel="next"'}),
+    }
+    result = hub.run_check(build_access(serve(respond_by_route(routes))), ActionCall("commit_status", {}))
+    assert not result.passed
+    assert "in full" in result.message
+
+
 def test_failed_combined_status_is_reported_although_the_listed_statuses_passed(hub: Provider, serve: Serve) -> None:
     root = f"/repos/acme/portal/commits/{'a' * 40}"
     branch = {"ref": "refs/heads/main", "object": {"sha": "a" * 40}}
