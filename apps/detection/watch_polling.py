@@ -66,7 +66,7 @@ def poll_watch(watch_id: UUID) -> bool:
     # The live release failing its verification also starts a rollback, if a pre-approval covers that.
     failed_verification = trigger_response.find_pre_approved_failure(watch)
     states = _store_readings(watch, readings, has_failed_verification=failed_verification is not None)
-    if not states:  # there are no triggers, the claim was lost, or monitoring has ended
+    if states is None:  # the claim was lost, or monitoring has ended
         return True
 
     if failed_verification:
@@ -123,15 +123,15 @@ def _store_readings(
     readings: Mapping[str, tuple[Trigger, MetricReading]],
     *,
     has_failed_verification: bool = False,
-) -> dict[str, TriggerState]:
+) -> dict[str, TriggerState] | None:
     """Evaluate each trigger against its new reading, and store and return the resulting states by trigger key.
 
-    Store nothing and return {} if another worker has taken over the poll, or monitoring has ended.
+    Store nothing and return None if another worker has taken over the poll, or monitoring has ended.
     """
     watch = Watch.objects.select_for_update().get(pk=claimed_watch.pk)
     is_claim_lost = watch.next_check_at != claimed_watch.next_check_at  # each claim sets its own `next_check_at`
     if is_claim_lost or watch.ended_at or watch.environment.archived_at:
-        return {}
+        return None
 
     now = database_now()
     previous_states = {key: TriggerState.from_json(row) for key, row in watch.trigger_states.items()}

@@ -120,6 +120,9 @@ def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:
     ]
     if required_inputs:
         return f"{playbook.name} has required inputs with no default value: {', '.join(required_inputs)}."
-    if not any(is_measurable(trigger) and is_readable(environment, trigger) for trigger in definition.triggers):
+    triggers = [trigger for trigger in definition.triggers if is_measurable(trigger)]
+    if triggers and not any(is_readable(environment, trigger) for trigger in triggers):
         return f"{playbook.name} has no triggers that can be measured in {environment}."
+    if not triggers and pre_approvals.get_ineligible_reason(definition):  # a failed verification needs a pre-approval
+        return f"{playbook.name} has no measurable triggers and cannot be pre-approved, so nothing would start it."
     return ""

@@ -12,6 +12,7 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.communications.models import Notification
 from apps.communications.notifications import failed_verifications as notifications
 from apps.communications.notifications import personal_messages
+from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
@@ -20,6 +21,7 @@ from apps.detection.models import Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment
 from apps.releases.verification.hooks import handle_failure
@@ -193,6 +195,31 @@ def test_pre_approved_rollback_starts_at_the_next_poll(calm_scenario, watch):
     assert rollback.automatic_proposal.pre_approval == pre_approval
     assert rollback.target == calm_scenario.good
     assert calm_scenario.run(rollback).state == "succeeded"
+
+
+def test_default_playbook_responds_to_a_failed_verification_without_triggers(calm_scenario):
+    built_in = next(playbook for playbook in load_built_in() if playbook.definition.slug == "instant-rollback")
+    playbook = calm_scenario.publish(built_in.text).playbook
+    watch = watches.start(playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1")
+    page = sign_in(calm_scenario.rae).get(reverse("detection:automatic_rollbacks"))
+    assert "only with a pre-approval" in page.content.decode()
+    approver = PersonFactory(organisation=calm_scenario.organisation, roles=["technical-lead"])
+    pre_approval = pre_approve(calm_scenario, watch, approvers=[approver])
+    assert pre_approvals.list_facts(pre_approval.approval_request)[0].text == "a release fails verification"
+    poll_watch_now(watch)
+    assert not Rollback.objects.exists()
+
+    fail(calm_scenario.bad)
+    poll_watch_now(watch)
+
+    assert Rollback.objects.get().automatic_proposal.pre_approval == pre_approval
+
+
+def test_playbook_that_nothing_could_start_cannot_be_monitored(calm_scenario, monkeypatch):
+    monkeypatch.setattr(pre_approvals, "get_ineligible_reason", lambda definition: "It can lose data.")
+    playbook = calm_scenario.publish(ONLY_HOSTING).playbook
+    with pytest.raises(InvalidInputError):
+        watches.start(playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1")
 
 
 def test_nothing_starts_without_a_pre_approval_from_before_the_failure(calm_scenario, watch):

@@ -11,10 +11,10 @@ from apps.detection import pre_approvals, user_reports, watch_polling
 from apps.detection.models import Watch
 
 
-def pre_approve(scenario: Any, watch: Watch) -> Any:
+def pre_approve(scenario: Any, watch: Watch, approvers: Any = ()) -> Any:
     """Request a pre-approval and approve it as the required approvers."""
     pre_approval = pre_approvals.request_approval(watch, by=scenario.rae, days=7, every_minutes=60)
-    for person in (scenario.ava, scenario.cleo):
+    for person in approvers or (scenario.ava, scenario.cleo):
         lifecycle.cast_vote(
             pre_approval.approval_request, Ballot("approve", pre_approval.approval_request.content_hash), by=person
         )
