@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 from django.conf import settings
+from django.utils.text import Truncator
 
 from apps.communications.models import Page
 from apps.communications.time_format import format_local_time
 
+MAX_HEADLINE_LENGTH = 100
+
 
 def format_subject(page: Page) -> str:
-    return f"{page.severity} {page.environment.service.name}: {page.title}"
+    """Return the severity, the service and what is wrong, without the measurements that follow in a detection."""
+    headline = page.title if page.alert_id else page.title.partition(". ")[0]
+    return _format_heading(page, Truncator(headline).chars(MAX_HEADLINE_LENGTH))
+
+
+def _format_heading(page: Page, text: str) -> str:
+    return f"{page.severity} {page.environment.service.name}: {text}"
 
 
 def format_body(page: Page) -> str:
@@ -18,7 +27,7 @@ def format_body(page: Page) -> str:
     location = f"{incident.reference} in {page.environment}"
     if incident.title != page.title:
         location += f": {incident.title}"
-    lines = [format_subject(page), describe_alert(page), location]
+    lines = [_format_heading(page, page.title), describe_alert(page), location]
     return "\n".join(line for line in lines if line)
 
 

@@ -101,6 +101,18 @@ def test_escalation_reports_current_state_of_alert(team):
     assert "resolved at" in second.body
 
 
+@pytest.mark.parametrize("headline", ["v3.7.2 failed verification in production", "Errors " * 30])
+def test_subject_says_what_is_wrong_and_body_has_the_measurements(team, headline):
+    measurements = "The error rate was 74.0% (74 of 100 requests). The limit is 1%."
+    record_detection(team.environment, title="Failed", description=f"{headline}. {measurements}", severity="P1")
+    run_workers()
+    [message] = mail.outbox
+    assert f"P1 {team.environment.service.name}: {headline[:60]}" in message.subject
+    assert "74" not in message.subject.partition(": ")[2]
+    assert len(message.subject) < 140
+    assert measurements in message.body
+
+
 def test_resolution_closes_page_and_drops_unsent_messages(team):
     incident = record_detection(team.environment, title="Down", description="No responses", severity="P0")
     assert alert_paging.page_on_call() == 1
