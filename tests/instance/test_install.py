@@ -55,7 +55,7 @@ def test_missing_python_gives_clear_error(clone: Path, tmp_path: Path) -> None:
     result = run_demo(clone, fake_python_env(tmp_path / "path"))
     assert result.returncode == 1
     assert result.stderr == (
-        "bin/demo requires Python 3.11 or newer (found: none). Nothing was changed. Install Python 3.11 or "
+        "bin/demo requires Python 3.11 to 3.14 (found: none). Nothing was changed. Install one of these versions or "
         "set PYTHON to its path, then try again.\n"
     )
 
@@ -65,6 +65,29 @@ def test_outdated_python_error_names_its_version(clone: Path, tmp_path: Path) ->
     result = run_demo(clone, fake_python_env(tmp_path / "path", python3=old_python))
     assert result.returncode == 1
     assert "(found: Python 3.9.2). Nothing was changed." in result.stderr
+
+
+def fake_python(minor: int) -> str:
+    """Return a script that passes the checks that Python 3.`minor` would, and prints its version otherwise."""
+    setup = f"import sys; sys.version_info = (3, {minor}, 0)"
+    version_check = f'exec "{sys.executable}" -I -S -c "{setup}; $2"'
+    return f'case "$2" in *version_info*) {version_check} ;; *) echo "Python 3.{minor}.0" ;; esac'
+
+
+def test_python_that_is_too_new_is_used_only_if_selected_or_installed(clone: Path, tmp_path: Path) -> None:
+    env = fake_python_env(tmp_path / "path", python3=fake_python(15))
+    result = run_demo(clone, env)
+    assert result.returncode == 1
+    assert "3.11 to 3.14 (found: Python 3.15.0)" in result.stderr
+    assert run_demo(clone, env | {"PYTHON": "python3"}).stdout == "Python 3.15.0\n"
+    (clone / ".venv").mkdir()
+    fake_python_env(clone / ".venv" / "bin", python=fake_python(15))
+    assert run_demo(clone, env).stdout == "Python 3.15.0\n"
+
+
+def test_newest_supported_python_is_preferred_to_a_newer_default(clone: Path, tmp_path: Path) -> None:
+    env = fake_python_env(tmp_path / "path", python3=fake_python(15), python3_14=fake_python(14))
+    assert run_demo(clone, env).stdout == "Python 3.14.0\n"
 
 
 def test_python_without_venv_error_names_package_to_install(clone: Path, tmp_path: Path) -> None:
