@@ -1,23 +1,24 @@
 """Makes a Compose project name a release's images, so that a later `docker compose up` keeps them.
 
-Each service gets the least intrusive of three edits: its tag variable is set in the env file, the name of a locally
-built image is moved back, or a hold overrides its image. Only a hold blocks the team's next deployment.
+Each service gets the least intrusive of three edits: the name of a locally built image is moved back, its variable
+is set in the env file where the team sets it, or a hold overrides its image. Only a hold overrides the team's source,
+and so blocks their next deployment.
 """
 
 from __future__ import annotations
 
-import re
+import shlex
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import product
 from pathlib import Path
 
 from rollback_portal.runner import compose_files
 from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
 from rollback_portal.runner.compose_project import Project, ProjectConfig, describe_failure, has_succeeded
+from rollback_portal.runner.compose_variables import ImageVariable, VariableFinder
 from rollback_portal.runner.targets import JobRejectedError
-
-TRAILING_VARIABLE_PATTERN = re.compile(r"(?P<prefix>.*:)??\$\{?(?P<name>\w+)(:?[-?][^{}]*)?\}?")
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,7 @@ class Hold:
     services: list[str]
     team_text: str  # the file without the hold
     written_at: str
+    replaced_images: list[str]  # the names and IDs that the project gave those services when the hold was written
 
     @classmethod
     def read(cls, project: Project) -> Hold:
@@ -40,16 +42,39 @@ class Hold:
             services=compose_files.list_held_services(text),
             team_text=compose_files.remove_hold(text),  # the rest of the file, which the user's team wrote
             written_at=written_at,
+            replaced_images=compose_files.list_replaced_images(text),
         )
 
+    def list_blocked_images(
+        self,
+        config: ProjectConfig,
+        local_images: Mapping[str, str],
+        running_ids: Collection[str],
+        past_images: Collection[Image],
+    ) -> list[str]:
+        """Return the names of the images that the team has deployed since the hold, and that it keeps from running.
+
+        `config` is the configuration without the hold. An image counts whether or not it has been pulled.
+        """
+        replaced = set(self.replaced_images)
+        if not replaced:  # an older runner wrote the hold
+            replaced = {image.id for image in past_images} | {ImageName.parse(image.name).key for image in past_images}
+        blocked = set()
+        for service in config.services.keys() & self.services:
+            key = ImageName.parse(config.get_image(service)).key
+            image_id = local_images.get(key)
+            has_changed = key not in replaced or (image_id is not None and image_id not in replaced)
+            if has_changed and image_id not in running_ids:
+                blocked.add(config.get_image(service))
+        return sorted(blocked)
+
     def describe_lifting(self) -> str:
-        """Explain how to remove the hold, the block that pins images. The caller has already named its file."""
-        has_other_content = bool(self.team_text)
-        removal = "its “Rollback Portal hold” block" if has_other_content else "that file"
-        return (
-            f"To lift the hold, delete {removal} and deploy; or pull the fixed image on the server, register its "
-            "version as a deployment and roll forward."
-        )
+        """Explain how to remove the hold."""
+        path = shlex.quote(str(self.path))
+        command = f"rm {path}"
+        if self.team_text:
+            command = f"sed -i '/^{compose_files.HOLD_START}/,/^{compose_files.HOLD_END}/d' {path}"
+        return f"To lift the hold once the fix is ready, run “{command}” on the server, and deploy the fix."
 
 
 @dataclass
@@ -61,14 +86,22 @@ class Edits:
     images: Mapping[str, Image]
     local_images: Mapping[str, str]
     variables: dict[str, str] = field(default_factory=dict)
+    variable_files: dict[str, list[Path]] = field(default_factory=dict)
     tags: dict[str, str] = field(default_factory=dict)  # image ID by name
     held_images: dict[str, str] = field(default_factory=dict)  # digest or ID by service
+    replaced_images: set[str] = field(default_factory=set)  # see `Hold`
+    movable_tags: set[str] = field(default_factory=set)  # registry tags that a variable selects without a digest
 
     def list_notes(self) -> list[tuple[str, str]]:
         """Return plan notes, each a level and a text, on the edits."""
         notes = []
         for name, value in self.variables.items():
-            notes.append(("ok", f"Sets {name}={value} in {self.project.env_path}."))
+            paths = " and ".join(map(str, self.variable_files[name]))
+            advice = f"It applies until a deployment sets {name}, there or in the shell."
+            notes.append(("ok", f"Sets {name}={value} in {paths}. {advice}"))
+        for name in sorted(self.movable_tags):
+            text = f"{name} cannot be pinned by digest here. If the registry moves that tag, a pull replaces the image."
+            notes.append(("warning", text))
         for name, image_id in self.tags.items():
             notes.append(("ok", f"Tags image {shorten_id(image_id)} as {name}."))
 
@@ -85,11 +118,10 @@ class Edits:
     def build_files(self) -> dict[Path, str | None]:
         """Return the new text of each file that changes, or None for a file that is deleted."""
         files: dict[Path, str | None] = {}
-        if self.variables:
-            text = compose_files.read_file(self.project.env_path) or ""
-            for name, value in self.variables.items():
-                text = compose_files.set_variable(text, name, value)
-            files[self.project.env_path] = text
+        for name, value in self.variables.items():
+            for path in self.variable_files[name]:
+                text = files.get(path) or compose_files.read_file(path) or ""
+                files[path] = compose_files.set_variable(text, name, value)
         adds_or_removes_image_pins = self.held_images or self.hold.services
         if adds_or_removes_image_pins:
             override_path = self.hold.path
@@ -136,7 +168,7 @@ class Edits:
 
     def _build_override_text(self) -> str:
         text = self.hold.team_text
-        return compose_files.add_hold(text, self.held_images) if self.held_images else text
+        return compose_files.add_hold(text, self.held_images, self.replaced_images) if self.held_images else text
 
 
 def plan_edits(
@@ -145,10 +177,12 @@ def plan_edits(
     unchanged_services: Collection[str],
     local_images: Mapping[str, str],
     moving_names: Collection[str],
+    running_names: Mapping[str, str],
 ) -> Edits:
     """Plan the least intrusive edit that makes Docker Compose start each service with its image in `images`.
 
     `local_images` maps names to image IDs. `moving_names`, such as `app:latest`, have been seen on several images.
+    `running_names` has the image name with which each service's container was created.
     """
     hold = Hold.read(project)
     override_without_hold = hold.team_text
@@ -165,114 +199,100 @@ def plan_edits(
     # 1. Retag locally built images.
     _plan_tags(edits, config, images)
 
-    # 2. Set a variable to the image's name, if that name still means the image or can be retagged to it.
-    variable_services = []
-    for service in edits.list_unresolved(config):
-        image = images[service]
-        has_tag = bool(ImageName.parse(image.name).tag)
-        is_stable = _has_stable_name(image, config.get_image(service), moving_names)
-        if is_stable or (has_tag and _can_retag(config, service, images)):
-            variable_services.append(service)
-    if variable_services:
-        config = _plan_variables(edits, config, variable_services, images)
+    # 2. Set the variable with which the team selects each release.
+    deployed_names = {service: name for service, name in running_names.items() if service not in hold.services}
+    config = _plan_variables(edits, config, images, deployed_names, moving_names)
 
     # 3. Pin the remaining images in the override file.
     for service in edits.list_unresolved(config):
         image = images[service]
         # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
         edits.held_images[service] = image.digest if image.digest in local_images else image.id
+        replaced_name = ImageName.parse(config.get_image(service)).key
+        edits.replaced_images |= {replaced_name, local_images.get(replaced_name, replaced_name)}
     return edits
 
 
-def _has_stable_name(image: Image, configured_name: str, moving_names: Collection[str]) -> bool:
-    """Return whether pulling `image.name` should still give this image, as with `app:1.2.3` but not `app:latest`.
-
-    `configured_name` is the image name that Compose uses now. `moving_names` have each referred to several images.
-    """
-    target = ImageName.parse(image.name)
-    current = ImageName.parse(configured_name)
-    if target.digest:
-        return bool(target.repository)  # a bare image ID cannot be pulled
-    if not target.has_version_tag:
-        return False
-    # If the target and the image that it replaces have the same name, the tag has been reused.
-    is_reused_tag = target.key == current.key or target.key in moving_names
-    # If the current tag is "1.2.3", then "1.2" is a floating tag that follows the latest 1.2.x.
-    is_floating_tag = current.tag.startswith(f"{target.tag}.")
-    return not is_reused_tag and not is_floating_tag
-
-
 def _plan_variables(
-    edits: Edits, config: ProjectConfig, services: Collection[str], images: Mapping[str, Image]
+    edits: Edits,
+    config: ProjectConfig,
+    images: Mapping[str, Image],
+    deployed_names: Mapping[str, str],
+    moving_names: Collection[str],
 ) -> ProjectConfig:
-    """Plan to select the services' images through variables, as in `app:${TAG}`, and return the new configuration.
+    """Plan to select images through variables, as in `app:${TAG}`, and return the new configuration.
 
     Stores the variables, and the Docker tags to recreate, in `edits`. Returns `config` if variables cannot be used.
     """
-    override_text = edits.hold.team_text  # the Compose override file, without the image pins of earlier rollbacks
-    try:
-        templates = edits.project.preview_config(override_text, {}, "--no-interpolate")
-    except JobRejectedError:  # Compose cannot print every valid file uninterpolated; the caller has other options
-        return config
+    finder = VariableFinder(edits.project, edits.hold.team_text, config)
+    variables, variable_files, tags, movable_tags = {}, {}, dict(edits.tags), set()
+    for service in edits.list_unresolved(config):
+        image = images[service]
+        can_retag = _can_retag(config, service, images)
+        deployed_name = ImageName.parse(deployed_names.get(service) or config.get_image(service))
+        if not can_retag and _may_deploy_under_same_name(deployed_name, image, moving_names):
+            continue  # the team would not overwrite the variable
+        names = _list_image_names(image, edits.local_images, moving_names, can_retag=can_retag)
+        for variable, name in product(_list_editable_variables(finder, service, deployed_name), names):
+            value = variable.extract_value(name)
+            has_added_digest = "@" in name and "@" not in image.name
+            if not value or (has_added_digest and (config.is_built(service) or not variable.accepts_digest)):
+                continue
+            variables[variable.name] = value
+            variable_files[variable.name] = variable.files or finder.env_files[:1]
+            if "@" not in name:
+                if edits.local_images.get(ImageName.parse(name).key) != image.id:  # it was removed or rebuilt
+                    tags[ImageName.parse(name).key] = image.id
+                if image.digest and not can_retag:
+                    movable_tags.add(name)
+            break
 
-    assignments = _choose_variables(edits, config, templates, services, images)
-    must_use_override_file = _is_only_override_writable(edits)
-    if not assignments.variables or must_use_override_file:
+    # If the hold's file is not writable either, the env file is still tried, so that the error names it.
+    is_writable = all(compose_files.is_writable(path) for paths in variable_files.values() for path in paths)
+    if not variables or (not is_writable and compose_files.is_writable(edits.hold.path)):
         return config
-
     # A variable may be shared, so check that setting it does not also change other services.
-    edited_config = edits.project.preview_config(override_text, assignments.variables)
-    tags = edits.tags | assignments.tags
-    ids_by_name_after_tagging = {**edits.local_images, **tags}
-    if _has_unintended_image_change(config, edited_config, images, ids_by_name_after_tagging):
+    edited_config = edits.project.preview_config(edits.hold.team_text, variables)
+    if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **tags}):
         return config
-    edits.variables = assignments.variables
-    edits.tags = tags
+    edits.variables, edits.variable_files = variables, variable_files
+    edits.tags, edits.movable_tags = tags, movable_tags
     return edited_config
 
 
-@dataclass(frozen=True)
-class _VariableAssignments:
-    variables: dict[str, str]
-    tags: dict[str, str]  # the image ID for each tag that a variable needs and that was removed or rebuilt
+def _may_deploy_under_same_name(deployed_name: ImageName, target: Image, moving_names: Collection[str]) -> bool:
+    """Return whether the team's next deployment may pull the name that is deployed now, as with `app:latest`."""
+    if deployed_name.digest:
+        return False
+    has_moved = deployed_name.key in moving_names or deployed_name.key == ImageName.parse(target.name).key
+    return has_moved or not deployed_name.has_version_tag
 
 
-def _choose_variables(
-    edits: Edits,
-    config: ProjectConfig,
-    templates: ProjectConfig,
-    services: Collection[str],
-    images: Mapping[str, Image],
-) -> _VariableAssignments:
-    """Return the variable values that select the services' images, and the Docker tags that must be recreated.
-
-    `templates` is the uninterpolated configuration, with image names such as `app:${TAG}`.
-    """
-    variables = {}
-    tags = {}
-    for service in services:
-        match = TRAILING_VARIABLE_PATTERN.fullmatch(templates.get_image(service))
-        # A variable from the runner's own settings would override the env file.
-        if not match or match["name"] in edits.project.settings.variables:
-            continue
-        image = images[service]
-        image_name = ImageName.parse(image.name)
-        tag = f"{image_name.tag}@{image_name.digest}" if image_name.digest else image_name.tag
-        sets_only_tag = bool(match["prefix"])  # `app:${TAG}` as opposed to `${IMAGE}`
-        variables[match["name"]] = tag if sets_only_tag else image.name
-
-        # Unless the name has a digest, its tag must point to the release's image again.
-        currently_tagged_id = edits.local_images.get(image_name.key)
-        is_tag_missing = currently_tagged_id is None
-        is_tag_on_another_build = currently_tagged_id != image.id and _can_retag(config, service, images)
-        if (is_tag_missing or is_tag_on_another_build) and not image_name.digest:
-            tags[image_name.key] = image.id
-    return _VariableAssignments(variables, tags)
+def _list_editable_variables(finder: VariableFinder, service: str, deployed_name: ImageName) -> list[ImageVariable]:
+    """Return the variables that can be set in an env file without overriding where the team sets the image."""
+    variables = finder.list_variables(service)
+    editable = [variable for variable in variables if variable.files]
+    # If the files name no release and the container has another name, that came from the shell, which overrides the
+    # env file. The innermost variable comes first, because every other one overrides it.
+    configured_name = ImageName.parse(finder.config.get_image(service))
+    if configured_name != deployed_name and not configured_name.has_version_tag and not configured_name.digest:
+        editable += [variable for variable in reversed(variables) if not variable.files]
+    return editable
 
 
-def _is_only_override_writable(edits: Edits) -> bool:
-    # If neither file is writable, the env file is still tried, so that the error names it.
-    return not compose_files.is_writable(edits.project.env_path) and compose_files.is_writable(edits.hold.path)
+def _list_image_names(
+    image: Image, local_images: Mapping[str, str], moving_names: Collection[str], *, can_retag: bool
+) -> list[str]:
+    """Return the names that can select the image, best first. Any tag may move, so a digest is preferred."""
+    name = ImageName.parse(image.name)
+    if name.digest:
+        return [image.name] if name.repository else []  # a bare image ID cannot be pulled
+    tagged_name = f"{image.name.removesuffix(f':{name.tag}')}:{name.tag}"
+    names = [f"{tagged_name}@{ImageName.parse(image.digest).digest}"] if image.digest in local_images else []
+    has_moved = name.key in moving_names or local_images.get(name.key, image.id) != image.id
+    if can_retag or (name.has_version_tag and not has_moved):
+        names.append(tagged_name)
+    return names
 
 
 def _has_unintended_image_change(

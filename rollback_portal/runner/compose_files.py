@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from rollback_portal.runner.access import get_user_name
@@ -15,6 +15,9 @@ from rollback_portal.runner.targets import JobRejectedError
 
 HOLD_START, HOLD_END = "# BEGIN Rollback Portal hold", "# END Rollback Portal hold"
 HOLD_PATTERN = re.compile(rf"\n?^{HOLD_START}\r?\n.*?^{HOLD_END}(\r?\n|\Z)", re.MULTILINE | re.DOTALL)
+# Never set by the team, so Compose prints this name in a warning on every command that loads the hold.
+HOLD_WARNING_VARIABLE = "ROLLBACK_PORTAL_HOLD_BLOCKS_NEW_IMAGES_UNTIL_YOU_REMOVE_IT"
+REPLACED_IMAGES_PREFIX = "# Replaces: "
 
 
 def read_file(path: Path) -> str | None:
@@ -44,19 +47,23 @@ def set_variable(env_text: str, name: str, value: str) -> str:
     return f"{env_text}{separator}{name}={value}\n"
 
 
-def add_hold(compose_text: str, images: Mapping[str, str]) -> str:
-    """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image."""
+def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Collection[str] = ()) -> str:
+    """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image.
+
+    `replaced_images` has the names and IDs of the images that the services would have without the hold.
+    """
     lines = [compose_text] if compose_text else []
     lines += [
         HOLD_START,
         "# These services were rolled back, and ignore new images while this block exists.",
         "# To deploy again, roll forward in the portal, or delete this block (or the file, if it has nothing else).",
+        REPLACED_IMAGES_PREFIX + " ".join(sorted(replaced_images)),
     ]
     stripped_lines = [line.strip() for line in compose_text.splitlines()]
     has_content = any(line and not line.startswith("#") for line in stripped_lines)
     if has_content:
         lines.append("---")  # separates the two YAML documents
-    lines.append("services:")
+    lines += [f"x-rollback-portal-warning: ${HOLD_WARNING_VARIABLE}", "services:"]
     for service, image in sorted(images.items()):
         has_digest = "@" in image  # otherwise it is a local image ID, which cannot be pulled
         pull_policy = "missing" if has_digest else "never"
@@ -84,6 +91,12 @@ def list_held_services(compose_text: str) -> list[str]:
         return []
     # Service names are the block's only quoted keys.
     return re.findall(r"""^ +["']([^"']+)["']:""", hold.group(), re.MULTILINE)
+
+
+def list_replaced_images(compose_text: str) -> list[str]:
+    """Return the `replaced_images` of a Compose file's hold. Runners up to 0.6.0 did not record them."""
+    line = re.search(rf"^{HOLD_START}.*?^{REPLACED_IMAGES_PREFIX}([^\n]*)", compose_text, re.MULTILINE | re.DOTALL)
+    return line[1].split() if line else []
 
 
 def is_writable(path: Path) -> bool:

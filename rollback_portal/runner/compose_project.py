@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
-from rollback_portal.runner.compose_files import find_assignment, read_file
+from rollback_portal.runner.compose_files import HOLD_WARNING_VARIABLE, find_assignment, read_file
 from rollback_portal.runner.compose_images import Image, ImageName, is_data_store, shorten_id
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.service_user import has_only_file_capabilities, suspend_file_access
@@ -262,7 +262,7 @@ class Project:
         return assignment["value"].strip("'\"") if assignment else ""
 
     def _run(self, argv: Sequence[str], variables: Mapping[str, str], capture: bool) -> JobResult:
-        environment = {**self.settings.variables, **variables}
+        environment = {**self.settings.variables, **variables, HOLD_WARNING_VARIABLE: ""}
         if has_only_file_capabilities() and not environment.get("HOME"):
             # Docker would otherwise run plugins from the user's home directory, which other jobs may be able to write.
             environment.setdefault("DOCKER_CONFIG", DOCKER_CONFIG_DIRECTORY)

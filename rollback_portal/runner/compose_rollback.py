@@ -60,7 +60,10 @@ class Rollback:
         if not local_images:
             local_images = self._pull_missing_images()
         reused_names = self._find_reused_names([image.name for image in history_images])  # such as `app:latest`
-        self.edits = plan_edits(project, self.images, unchanged_services, local_images, reused_names)
+        running_names = {
+            service: containers[0].image_name for service, containers in state.containers.items() if containers
+        }
+        self.edits = plan_edits(project, self.images, unchanged_services, local_images, reused_names, running_names)
 
         require_writable(self.edits.build_files())
         self.config = self.edits.preview()

@@ -96,7 +96,7 @@ class ComposeTarget:
                 pending = _find_pending_release(history, state, current_reference, local_images)
             hold_report = None
             if hold.services:  # some services are pinned
-                hold_report = _report_hold(project, hold, history, local_images)
+                hold_report = _report_hold(project, state, hold, history, local_images)
                 if current and not is_rolling_back:
                     hold_report["pending_release"] = pending.reference if pending else ""
             history.save(current_reference)
@@ -225,7 +225,9 @@ def _find_pending_release(
     return None
 
 
-def _report_hold(project: Project, hold: Hold, history: History, local_images: Mapping[str, str]) -> dict[str, str]:
+def _report_hold(
+    project: Project, state: ProjectState, hold: Hold, history: History, local_images: Mapping[str, str]
+) -> dict[str, str]:
     """Describe a hold: the block in the Compose override file that pins images after a rollback.
 
     The blocked release is the one that would run without it. It is added to the history for a later roll-forward.
@@ -241,9 +243,17 @@ def _report_hold(project: Project, hold: Hold, history: History, local_images: M
         images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
         created_at = datetime.now(UTC).isoformat()
         blocked_release = history.add(images, created_at, has_served=False)
+    running_ids = {container.image_id for containers in state.containers.values() for container in containers}
+    past_releases = [release for release in history.list_releases() if release.has_served is not False]
+    past_images = [image for release in past_releases for image in release.images.values()]
+    blocked_images = ", ".join(hold.list_blocked_images(unpinned_config, local_images, running_ids, past_images))
+    reason = f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}."
+    if blocked_images:
+        reason += f" The project now names {blocked_images}, which is not running."
     return {
         "since": hold.written_at,
-        "reason": f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}. {hold.describe_lifting()}",
+        "reason": f"{reason} {hold.describe_lifting()}",
+        "blocked_images": blocked_images,
         "blocked_release": blocked_release.reference if blocked_release else "",
     }
 
