@@ -82,6 +82,7 @@ SYSTEM_PATHS = (
     "tests/rollbacks/test_built_in_playbooks.py",
     "tests/rollbacks/test_external_postgres.py",
     "tests/runners/docker",
+    "tests/runners/test_next_deployment.py",
     "tests/security/test_fuzz.py",
     "tests/security/test_matrix.py",
     "tests/stories",
@@ -113,6 +114,7 @@ EXTENDED_GROUPS = (
     # One scenario for every host or playbook.
     ExtendedGroup("tests/release_model/", ("[ComposeLatest-", "[Kubernetes]")),
     ExtendedGroup("tests/truth/test_hosts.py"),
+    ExtendedGroup("tests/runners/test_next_deployment.py::test_full_matrix"),
     ExtendedGroup("tests/rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled", ("[heroku]",)),
     ExtendedGroup(
         "tests/rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",

@@ -5,6 +5,7 @@ from celery import shared_task
 from apps.communications import removed_references
 from apps.communications.chat import incident_channels, live_messages, submissions
 from apps.communications.notifications import (
+    blocked_deployments,
     delivery,
     direct_messages,
     external_pagers,

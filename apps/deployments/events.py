@@ -95,6 +95,9 @@ PINNED = register_event_kind(
     "environment.pinned",
     "Releases to {service} {environment} are blocked. {version} stays live until someone rolls forward.",
 )
+DEPLOYMENT_BLOCKED = register_event_kind(
+    "deployment.blocked", "{version} cannot go live in {service} {environment} until the hold on its server is lifted."
+)
 UNPINNED = register_event_kind("environment.unpinned", "Releases to {service} {environment} are no longer blocked.")
 REDEPLOYMENT_REQUESTED = register_event_kind(
     "deployment.redeployment_asked",

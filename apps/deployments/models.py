@@ -194,6 +194,11 @@ class Environment(OrganisationRow):
         return is_production(self.kind)
 
     @property
+    def hold_reason(self) -> str:
+        """What makes the hosting provider ignore deployments after a rollback, and how to lift it. Usually empty."""
+        return str(self.host_report.get("hold", ""))
+
+    @property
     def live_problem(self) -> str:
         """The fault that the hosting provider last reported, or "" if another release has gone live since then."""
         problem: str = self.host_report.get("live_problem", "")

@@ -70,6 +70,7 @@ def evaluate_gate(
         reasons.append(promotion_check.reason)
 
     warnings = [identification.warning] if identification.warning else []
+    warnings += redeployment.list_hold_warnings(environment, version, commit)
     warnings += promotion.list_failure_warnings(resolution, promotion_check, visibility)
 
     rollback_readiness = assess_release(environment, resolution, internal_visibility or visibility)

@@ -216,5 +216,6 @@ class Deployment(Versioned):
     reference: str
     aliases: NotRequired[list[str]]
     confirmed: NotRequired[bool | None]
+    blocked_reason: NotRequired[str]
     good: bool | None
     migrations: list[Migration]

@@ -7,6 +7,7 @@ and so blocks their next deployment.
 
 from __future__ import annotations
 
+import hashlib
 import shlex
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -29,7 +30,7 @@ class Hold:
     services: list[str]
     team_text: str  # the file without the hold
     written_at: str
-    replaced_images: list[str]  # the names and IDs that the project gave those services when the hold was written
+    replaced_images: list[str]  # fingerprints of the names and IDs that those services had when the hold was written
 
     @classmethod
     def read(cls, project: Project) -> Hold:
@@ -58,14 +59,13 @@ class Hold:
         """
         replaced = set(self.replaced_images)
         if not replaced:  # an older runner wrote the hold
-            replaced = {image.id for image in past_images} | {ImageName.parse(image.name).key for image in past_images}
+            replaced = {value for image in past_images for value in _fingerprint(image.name, image.id)}
         blocked = set()
         for service in config.services.keys() & self.services:
-            key = ImageName.parse(config.get_image(service)).key
-            image_id = local_images.get(key)
-            has_changed = key not in replaced or (image_id is not None and image_id not in replaced)
-            if has_changed and image_id not in running_ids:
-                blocked.add(config.get_image(service))
+            name = config.get_image(service)
+            image_id = local_images.get(ImageName.parse(name).key, "")
+            if not _fingerprint(name, image_id) <= replaced and image_id not in running_ids:
+                blocked.add(name)
         return sorted(blocked)
 
     def describe_lifting(self) -> str:
@@ -208,9 +208,14 @@ def plan_edits(
         image = images[service]
         # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
         edits.held_images[service] = image.digest if image.digest in local_images else image.id
-        replaced_name = ImageName.parse(config.get_image(service)).key
-        edits.replaced_images |= {replaced_name, local_images.get(replaced_name, replaced_name)}
+        name = config.get_image(service)
+        edits.replaced_images |= _fingerprint(name, local_images.get(ImageName.parse(name).key, ""))
     return edits
+
+
+def _fingerprint(name: str, image_id: str) -> set[str]:
+    """Hash an image's name and, if known, its ID, so that a script that replaces the version leaves them alone."""
+    return {hashlib.sha256(text.encode()).hexdigest()[:12] for text in (ImageName.parse(name).key, image_id) if text}
 
 
 def _plan_variables(

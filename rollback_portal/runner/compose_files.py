@@ -50,7 +50,7 @@ def set_variable(env_text: str, name: str, value: str) -> str:
 def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Collection[str] = ()) -> str:
     """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image.
 
-    `replaced_images` has the names and IDs of the images that the services would have without the hold.
+    `replaced_images` identifies the images that the services would have without the hold.
     """
     lines = [compose_text] if compose_text else []
     lines += [

@@ -252,8 +252,8 @@ def _report_hold(
         reason += f" The project now names {blocked_images}, which is not running."
     return {
         "since": hold.written_at,
-        "reason": f"{reason} {hold.describe_lifting()}",
-        "blocked_images": blocked_images,
+        "reason": project.context.mask(f"{reason} {hold.describe_lifting()}"),
+        "blocked_images": project.context.mask(blocked_images),
         "blocked_release": blocked_release.reference if blocked_release else "",
     }
 

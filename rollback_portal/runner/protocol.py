@@ -47,6 +47,7 @@ class ComposeFeature(StrEnum):
     """What not every runner can do. A Compose target's description lists these as `features`."""
 
     SERVICE_ROLES = "service_roles"
+    BLOCKED_IMAGES = "blocked_images"
 
 
 class JobStatus(StrEnum):

@@ -34,9 +34,9 @@ def notify_of_failure(deployment: Deployment) -> int:
         return 0
     environment = deployment.environment
     shifts = schedule.list_on_call(environment.organisation_id)
-    on_call = _filter_authorised([shift.person for shift in shifts], environment)
-    recipients = _filter_authorised([*on_call, *list_authors(deployment)], environment)
-    audience = _add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
+    on_call = filter_authorised([shift.person for shift in shifts], environment)
+    recipients = filter_authorised([*on_call, *list_authors(deployment)], environment)
+    audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
 
     reason = f"verification-failed:{failure.event_id}"  # the deduplication key
     body = f"{failure.title}.\n{failure.summary}\nReview it and roll back if needed."
@@ -59,7 +59,7 @@ def notify_of_failure(deployment: Deployment) -> int:
     return queued_count
 
 
-def _add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:
+def add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:
     """Add recipients until one is reachable and may roll back: first rollback proposers, then administrators."""
     channels = RecipientChannels(recipients, environment, environment.organisation_id)
     for permission in (PROPOSE, ADMINISTER):
@@ -68,7 +68,7 @@ def _add_fallback_recipients(recipients: list[Person], environment: Environment)
             break
         roles = list_roles_with_permission(environment.organisation_id, permission, environment)
         fallback_people = _get_members(environment).filter(roles__slug__in=[role.slug for role in roles])
-        people = _filter_authorised([*channels.people, *fallback_people], environment)
+        people = filter_authorised([*channels.people, *fallback_people], environment)
         channels = RecipientChannels(people, environment, environment.organisation_id)
     return channels
 
@@ -96,7 +96,7 @@ def _get_members(environment: Environment) -> QuerySet[Person]:
     return members.select_related("user", "organisation").order_by("name")
 
 
-def _filter_authorised(people: Iterable[Person], environment: Environment) -> list[Person]:
+def filter_authorised(people: Iterable[Person], environment: Environment) -> list[Person]:
     """Return those who may see the environment's releases, in order and without duplicates."""
     return [
         person

@@ -320,6 +320,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
     losses: list[str]
     playbook: str | None
     live: bool
+    blocked_reason: str = Field(description="If it has never been live: the hold that prevents it, and how to lift it.")
     images: list[str] = Field(description="The container images that it pulls, if the hosting provider reports them.")
     usable: bool | None
     usable_reason: str
@@ -337,6 +338,10 @@ class DeploymentResponse(rest_api.ResponseSchema):
         availability = get_stored_availability(deployment)
         # "seen" lists the environment variables that the hosting provider reported, without their values.
         reported_variables = deployment.variables.get("seen") if deployment.variables else None
+        verification = DeploymentVerification.model_validate(deployment.verification)
+        blocked_reason = "" if deployment.served_at else deployment.environment.hold_reason
+        if blocked_reason:  # every version of `verify` prints the verification's reason
+            verification.reason = f"{verification.reason} {blocked_reason}"
         return cls(
             id=deployment.pk,
             service=deployment.service.slug,
@@ -352,7 +357,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
             summary=deployment.summary,
             deployed_at=deployment.deployed_at,
             good=deployment.good,  # True is known good, False is known bad, None is unmarked
-            verification=DeploymentVerification.model_validate(deployment.verification),
+            verification=verification,
             target_status=DeploymentTargetStatus(
                 state=eligibility.status,
                 eligible=eligibility.is_eligible,
@@ -367,6 +372,7 @@ class DeploymentResponse(rest_api.ResponseSchema):
             losses=deployment.losses,
             playbook=deployment.playbook or None,
             live=deployment.environment.live_id == deployment.pk,
+            blocked_reason=blocked_reason,
             images=[image["name"] for image in deployment.images],
             usable=availability.usable,
             usable_reason=availability.reason,

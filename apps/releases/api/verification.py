@@ -46,8 +46,9 @@ def get_verification(request: Request, query: Query[VerificationQuery]) -> Deplo
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
     deployment = _find_newest(environment, query)
     if deployment is None:
+        message = f"No deployment of {query.version} has been seen or registered in {environment}."
         raise NotFoundError(
-            f"No deployment of {query.version} has been seen or registered in {environment}.",
+            f"{message} {environment.hold_reason}".strip(),
             code="deployment_not_found",
         )
     return DeploymentResponse.from_model(deployment, request.actor)

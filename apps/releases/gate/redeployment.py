@@ -124,6 +124,14 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     return f"{reason}. Approval has not been requested."
 
 
+def list_hold_warnings(environment: Environment, version: str, commit: str) -> list[str]:
+    """Warn that a hold would keep the release from going live. It is no reason to block: the pipeline may lift it."""
+    pin = get_active_pin(environment) if environment.hold_reason else None
+    if pin is None or identity.is_release(pin.deployment, version, commit):
+        return []
+    return [f"Deploying {parse_name(version)} will not make it live. {environment.hold_reason}"]
+
+
 def list_blocking_rollbacks(
     environment: Environment, version: str, commit: str, verdicts: Sequence[Verdict]
 ) -> list[Verdict]:
@@ -210,6 +218,8 @@ def _list_block_reasons(pin: Pin, version: str) -> list[str]:
 
 def _describe_activation(pin: Pin) -> str:
     """Tell approvers how the release will go live once it is approved."""
+    if pin.environment.hold_reason:
+        return pin.environment.hold_reason
     if pin.holds:  # the hosting provider builds new releases, but does not promote them
         return "It goes live when someone rolls forward to it."
     return "It can go live as soon as it is deployed, without another approval."

@@ -32,7 +32,7 @@ from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
 from apps.releases.tracking.host import UNFIT_KEY, HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.live_release import get_active_pin
-from apps.releases.tracking.pin_sync import get_pending_pin_reference, sync_pin
+from apps.releases.tracking.pin_sync import get_pending_pin_reference, record_blocked_deployment, sync_pin
 from apps.releases.tracking.release_changes import (
     Sighting,
     apply_sighting,
@@ -93,6 +93,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     _save_rollout(locked_env, rollout.desired, rollout.stuck_reason, previously_stuck_release)
     _sync_pin(locked_env, report)
     _discover_blocked_releases(locked_env, report)
+    record_blocked_deployment(locked_env, report)
     return locked_env
 
 
@@ -442,6 +443,7 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
     }
     stored_if_set = {
         UNFIT_KEY: never_healthy_references,
+        "hold": report.pinned.reason[:2000] if report.pinned and report.pinned.is_hold else "",
         "gitops_suspended": bool(report.pinned and report.pinned.suspends_gitops),
         # If the problem is only an unfinished traffic switch, omit it: that is reported as a stuck rollout instead.
         "live_problem": "" if live.is_unconfirmed else live.problem[:500],

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from django.db.models import QuerySet
+
 from apps.deployments import events
-from apps.deployments.event_names import get_deployment_names
+from apps.deployments.event_names import get_deployment_names, get_environment_names
 from apps.deployments.models import Deployment, Environment, Pin
 from apps.releases.tracking import live_history
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_release import get_active_pin
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Event
 
 
 def get_pending_pin_reference(report: HostReport) -> str:
@@ -53,6 +56,31 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             since=report.pinned.since or report.fetched_at,
         )
         _record_pin_event(environment, pin)
+
+
+def get_blocked_deployments(pin: Pin) -> QuerySet[Deployment]:
+    """Return the deployments that were registered after the rollback and have not gone live, latest first."""
+    registered = pin.environment.deployments.filter(discovered=False, deployed_at__gt=pin.since, served_at=None)
+    return registered.exclude(pk=pin.deployment_id).order_by("-deployed_at")
+
+
+def record_blocked_deployment(environment: Environment, report: HostReport) -> None:
+    """Audit each release that a hold keeps from going live, once per pin. The caller holds the environment's lock."""
+    hold = report.pinned
+    if hold is None or not hold.is_hold or (pin := get_active_pin(environment)) is None:
+        return
+    registered = get_blocked_deployments(pin).first()
+    for version in filter(None, [hold.blocked_release, registered.version if registered else ""]):
+        earlier_events = Event.objects.filter(
+            organisation_id=environment.organisation_id,
+            subject_kind="environment",
+            subject_id=str(environment.pk),
+            kind=events.DEPLOYMENT_BLOCKED.name,
+            details__pin=str(pin.pk),
+        )
+        if not earlier_events.filter(details__version=version).exists():
+            names = get_environment_names(environment)
+            record_event(events.DEPLOYMENT_BLOCKED, environment, by=SYSTEM, version=version, pin=str(pin.pk), **names)
 
 
 def _should_keep_pin(pin: Pin, live: Deployment, report: HostReport) -> bool:

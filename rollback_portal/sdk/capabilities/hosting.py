@@ -160,12 +160,17 @@ class ProductionPin:
     """Production was rolled back and ignores new releases until one is promoted.
 
     With `suspends_gitops`, the provider's `resume_gitops` action lifts the pin as well.
+
+    With `is_hold`, a deployment silently keeps the pinned release and leaves nothing to promote. `reason` must then say
+    how to lift the pin, and `blocked_release` names what the team has deployed in vain, if that is known.
     """
 
     reference: str
     since: datetime | None
     reason: str = ""
     suspends_gitops: bool = False
+    is_hold: bool = False
+    blocked_release: str = ""
 
     def __post_init__(self) -> None:
         """Drop an implausible time, which a plugin may not have checked."""

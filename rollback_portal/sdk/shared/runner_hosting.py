@@ -292,7 +292,15 @@ class RunnerHostingProvider(BaseHostingProvider):
             # The runner names the pinned release only if it is not the running one, as after a failed rollback.
             pending_release = sanitise_text(pin_data.get("pending_release"))
             pinned_release = pending_release or status.current
-            pin = ProductionPin(pinned_release, parse_timestamp(pin_data["since"]), str(pin_data["reason"]))
+            # An older runner reports only a blocked release whose images have been pulled.
+            unserved_versions = {
+                entry.reference: entry.version for entry in deployments if entry.served_production is False
+            }
+            blocked_name = sanitise_text(pin_data.get("blocked_images", unserved_versions.get(blocked_release)))
+            since = parse_timestamp(pin_data["since"])
+            pin = ProductionPin(
+                pinned_release, since, str(pin_data["reason"]), is_hold=True, blocked_release=blocked_name
+            )
             return replace(status, pin=pin, blocked_release=blocked_release, pending_release=pending_release)
         except (KeyError, TypeError, ValueError, AttributeError):
             raise InvalidResponseError("The runner returned an invalid list of releases.") from None

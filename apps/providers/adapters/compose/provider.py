@@ -32,6 +32,7 @@ UP = CommandLine(
 )
 COMMANDS = (UP, replace(UP, template="docker-compose|podman-compose up [--detach|-d] [{services}]..."))
 ALWAYS_BUILD_ADVICE = "Pass “--no-build”, because “pull_policy: build” rebuilds the checkout."
+HOLD_ADVICE = "Services outside the hold are still updated, as are all if the deployment overwrites or omits its file."
 USUAL_CONSEQUENCES = (
     Consequence(NextAction.CLI_DEPLOY, Effect.REPLACES),
     Consequence(NextAction.SECRET_CHANGE, Effect.KEEPS),
@@ -46,13 +47,14 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.RESTORES_BAD_RELEASE, ALWAYS_BUILD_ADVICE),
     ),
     ComposeDeployMode.HELD: (
-        Consequence(NextAction.CLI_DEPLOY, Effect.HELD, "Services outside the hold are still updated."),
+        Consequence(NextAction.CLI_DEPLOY, Effect.HELD, HOLD_ADVICE),
         Consequence(NextAction.SECRET_CHANGE, Effect.KEEPS),
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
 RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
+    ComposeFeature.BLOCKED_IMAGES: "report every deployment that a rollback blocks",
 }
 
 

@@ -1,0 +1,159 @@
+"""An in-memory Docker Engine and registry. The real `docker compose config`, which needs no Engine, reads the files."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import subprocess
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from functools import cache
+from pathlib import Path
+
+from rollback_portal.runner.compose_images import ImageName
+from rollback_portal.runner.protocol import JobResult, JobStatus
+
+PROJECT_PLACEHOLDER = "<project>"
+CONFIG_CACHE: dict[str, tuple[int, str, str]] = {}
+
+
+@cache
+def find_compose() -> str:
+    """Return the path of the Compose plugin, or "" if it is not installed."""
+    directories = ("/usr/local/lib", "/usr/local/libexec", "/usr/lib", "/usr/libexec")
+    paths = [f"{directory}/docker/cli-plugins/docker-compose" for directory in directories]
+    return next(filter(os.path.isfile, paths), "")
+
+
+def compute_digest(text: str) -> str:
+    return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
+
+
+@dataclass
+class FakeEngine:
+    """Implements `JobContext` for the runner, and runs the team's commands. An image's content is a version string."""
+
+    directory: Path
+    state_directory: Path
+    checkout: str = ""  # the version that a build produces
+    registry: dict[str, str] = field(default_factory=dict)  # image ID by name
+    names: dict[str, str] = field(default_factory=dict)  # the same for local images
+    images: dict[str, dict] = field(default_factory=dict)
+    containers: dict[str, dict] = field(default_factory=dict)
+    clock: datetime = datetime(2026, 1, 1, tzinfo=UTC)
+    stderr: str = ""  # of the last Compose command
+
+    def push(self, repository: str, version: str, *tags: str) -> str:
+        """Publish a version under the tags, and return its digest."""
+        image_id = self._create_image(repository, version)
+        digest = compute_digest(image_id)
+        self.images[image_id]["RepoDigests"] = [f"{repository}@{digest}"]
+        self.registry |= dict.fromkeys([f"{repository}@{digest}", *(f"{repository}:{tag}" for tag in tags)], image_id)
+        return digest
+
+    def get_version(self, service: str) -> str:
+        return self.images[self.containers[service]["Image"]]["Version"]
+
+    def compose(self, arguments: list[str], environment: dict[str, str]) -> None:
+        """Run `pull` or `up` as Compose does. Fails the test if Compose would fail."""
+        position = next(index for index, word in enumerate(arguments) if word in ("pull", "up"))
+        options, (command, *rest) = arguments[:position], arguments[position:]
+        selected = [word for word in rest if not word.startswith("-")]
+        exit_code, stdout, self.stderr = self._read_config(
+            [*options, "config", "--format=json", *selected], environment
+        )
+        assert exit_code == 0, self.stderr
+        config = json.loads(stdout)
+        for service in selected or config["services"]:
+            definition = config["services"][service]
+            name = definition.get("image") or f"{config['name']}-{service}"
+            key, policy = ImageName.parse(name).key, definition.get("pull_policy")
+            is_missing = key not in self.names
+            if "build" in definition:
+                if command == "up" and "--no-build" not in rest and ("--build" in rest or policy == "build"):
+                    assert "@" not in name, "a build's tag cannot have a digest"
+                    self._store(key, self._create_image(ImageName.parse(name).repository, self.checkout))
+            elif "--pull=never" not in rest and policy != "never":
+                if is_missing or policy == "always" or (command == "pull" and policy != "missing"):
+                    self._store(key, self.registry[key])
+            if command == "up":
+                self._start(config["name"], service, definition, name, options)
+
+    def run(self, argv, directory, environment, *, capture=False):
+        command, *arguments = argv[1:]
+        exit_code, stdout, stderr = 0, "", ""
+        if command == "compose" and "config" in arguments:
+            exit_code, stdout, stderr = self._read_config(arguments, environment)
+        elif command == "compose":
+            self.compose(arguments, environment)
+        elif command == "ps":
+            stdout = "\n".join(self.containers)
+        elif command == "images":
+            stdout = "\n".join(f"{image_id} {name}" for name, image_id in self.names.items())
+        elif command in ("container", "image"):
+            objects = self.containers if command == "container" else self.images
+            stdout = json.dumps([objects[name] for name in arguments[1:] if name in objects])
+        elif command == "tag":
+            self.names[ImageName.parse(arguments[1]).key] = arguments[0]
+        else:
+            assert command == "rmi", argv
+            del self.names[arguments[0]]
+        return JobResult(JobStatus.FINISHED, "", exit_code, stderr, {"stdout": stdout})
+
+    def log(self, line):
+        pass
+
+    def mask(self, text):
+        return text
+
+    def _tick(self) -> str:
+        self.clock += timedelta(hours=1)
+        return self.clock.isoformat()
+
+    def _create_image(self, repository: str, version: str) -> str:
+        image_id = compute_digest(f"{repository} {version}")
+        self.images.setdefault(image_id, {"Id": image_id, "Created": self._tick(), "Version": version})
+        return image_id
+
+    def _store(self, key: str, image_id: str) -> None:
+        self.names |= dict.fromkeys([key, image_id, *self.images[image_id].get("RepoDigests", [])], image_id)
+
+    def _start(self, project: str, service: str, definition: dict, name: str, options: list[str]) -> None:
+        env_files = [str(self.directory / word.partition("=")[2]) for word in options if word.startswith("--env-file=")]
+        files = [str(self.directory / word.partition("=")[2]) for word in options if word.startswith("--file=")]
+        labels = {
+            "project": project,
+            "service": service,
+            "project.config_files": ",".join(files),
+            "project.environment_file": ",".join(env_files),
+        }
+        now = self._tick()
+        self.containers[service] = {
+            "Id": service,
+            "Image": self.names[ImageName.parse(name).key],
+            "Created": now,
+            "RestartCount": 0,
+            "HostConfig": {"RestartPolicy": {"Name": "always"}},
+            "Mounts": [],
+            "State": {"Status": "running", "ExitCode": 0, "StartedAt": now, "Health": {"Status": "healthy"}},
+            "Config": {
+                "Image": name,
+                "Env": [f"{key}={value}" for key, value in definition.get("environment", {}).items()],
+                "Labels": {f"com.docker.compose.{key}": value for key, value in labels.items()},
+            },
+        }
+
+    def _read_config(self, arguments: list[str], environment: dict[str, str]) -> tuple[int, str, str]:
+        """Run Compose, unless it has already seen the same input in this or another test's directory."""
+        temporary_files = {f"--file={path}": path.read_text() for path in self.state_directory.glob("tmp*.yaml")}
+        files = {str(path): path.read_text() for path in self.directory.rglob("*") if path.is_file()}
+        key = json.dumps([[temporary_files.get(word, word) for word in arguments], environment, files], sort_keys=True)
+        key = key.replace(str(self.directory), PROJECT_PLACEHOLDER)
+        if key not in CONFIG_CACHE:
+            command = [find_compose(), *arguments]
+            result = subprocess.run(command, cwd=self.directory, env=environment, capture_output=True, text=True)
+            stdout = result.stdout.replace(str(self.directory), PROJECT_PLACEHOLDER)
+            CONFIG_CACHE[key] = (result.returncode, stdout, result.stderr)
+        exit_code, stdout, stderr = CONFIG_CACHE[key]
+        return exit_code, stdout.replace(PROJECT_PLACEHOLDER, str(self.directory)), stderr
