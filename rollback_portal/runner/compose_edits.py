@@ -244,7 +244,7 @@ def _plan_variables(
             if not value or (has_added_digest and (config.is_built(service) or not variable.accepts_digest)):
                 continue
             variables[variable.name] = value
-            variable_files[variable.name] = variable.files or finder.env_files[:1]
+            variable_files[variable.name] = variable.files or finder.env_files[-1:]
             if "@" not in name:
                 if edits.local_images.get(ImageName.parse(name).key) != image.id:  # it was removed or rebuilt
                     tags[ImageName.parse(name).key] = image.id

@@ -69,6 +69,7 @@ class Container:
     is_crashing: bool
     has_health_check: bool
     config_files: tuple[str, ...]
+    env_files: tuple[str, ...]
     environment: Mapping[str, str]
 
 
@@ -142,6 +143,12 @@ class Project:
             if override.exists():
                 return ComposeFiles(loaded=[base, override], override=override)
         return ComposeFiles(loaded=[base], override=base.with_suffix(f".override{base.suffix}"))
+
+    def list_env_files(self) -> list[Path]:
+        """Return the env files from which Compose interpolates. A new variable belongs in the last."""
+        if names := self.settings.env_file or self.settings.variables.get("COMPOSE_ENV_FILES"):
+            return [self.settings.directory / name for name in names.split(",")]
+        return list(dict.fromkeys([self.env_path, self.list_files().loaded[0].with_name(".env")]))
 
     def _list_configured_files(self) -> list[str]:
         """Return the file names from the runner's settings or else from COMPOSE_FILE, if either is set."""
@@ -317,6 +324,7 @@ def _parse_container(details: Mapping[str, Any]) -> Container:
         is_crashing=_is_crashing(details),
         has_health_check=bool(details["State"].get("Health")),
         config_files=tuple(path for path in config_files_label.split(",") if path),
+        env_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.environment_file", "").split(","))),
         environment=environment,
     )
 

@@ -180,18 +180,18 @@ class Rollback:
         return local_images
 
     def _check_files_in_use(self) -> None:
-        """Reject the job if it would recreate a container without one of the Compose files it was started with."""
-        loaded_files = {os.path.realpath(path) for path in self.project.list_files().loaded}
+        """Reject the job if it would recreate a container without a Compose or env file that it was started with."""
+        paths = [*self.project.list_files().loaded, *self.project.list_env_files()]
+        loaded_files = {os.path.realpath(path) for path in paths}
         for service in self.restarted_services:
-            startup_files: list[str] = []
             for container in self.project_state.containers[service]:
-                startup_files.extend(container.config_files)
-            for path in startup_files:
-                if os.path.exists(path) and os.path.realpath(path) not in loaded_files:
-                    raise JobRejectedError(
-                        f"Service {service} was started with {path}, which the runner does not load. "
-                        "List the project's Compose files in “files” in the runner's configuration."
-                    )
+                for path in (*container.config_files, *container.env_files):
+                    if os.path.exists(path) and os.path.realpath(path) not in loaded_files:
+                        key = "files" if path in container.config_files else "env_file"
+                        raise JobRejectedError(
+                            f"Service {service} was started with {path}, which the runner does not load. "
+                            f"Set “{key}” in the runner's configuration to match your deployment."
+                        )
 
     def _compare_environment(self) -> list[str]:
         """Return the environment variables that would change when the containers are recreated.

@@ -48,6 +48,7 @@ class VariableFinder:
         self.project = project
         self.override_text = override_text
         self.config = config
+        self.env_files = project.list_env_files()
         self._probes: dict[str, ProjectConfig | None] = {}
 
     def list_variables(self, service: str) -> list[ImageVariable]:
@@ -78,13 +79,6 @@ class VariableFinder:
                 accepts_digest = sets_whole_tag and not _is_used_elsewhere(name, pattern, probe, self._templates)
                 variables.append(ImageVariable(name, pattern, files, accepts_digest))
         return variables
-
-    @cached_property
-    def env_files(self) -> list[Path]:
-        """The project's own env files. Compose always reads the first."""
-        if self.project.settings.env_file:
-            return [self.project.env_path]
-        return list(dict.fromkeys([self.project.list_files().loaded[0].with_name(".env"), self.project.env_path]))
 
     @cached_property
     def _included_env_files(self) -> list[Path]:

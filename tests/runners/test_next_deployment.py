@@ -12,7 +12,7 @@ import pytest
 
 from rollback_portal.runner import compose_files
 from rollback_portal.runner.targets import JobRejectedError
-from tests.runners.support.compose_layouts import BAD, FIX, GOOD, SELECTIONS, SUPPLIES, TAG, Selection, Supply, Team
+from tests.runners.support.compose_layouts import BAD, FIX, GOOD, SELECTIONS, SUPPLIES, TAG, Supply, Team
 from tests.runners.support.fake_engine import find_compose
 
 pytestmark = pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed.")
@@ -120,9 +120,9 @@ def test_hold_of_a_released_runner_is_reported_and_lifted(tmp_path):
     assert (team.engine.get_version("web"), path.exists()) == (FIX, False)
 
 
-@pytest.mark.parametrize(("selection", "cause"), [("env_file", "production.env"), ("file_list", "production.yaml")])
+@pytest.mark.parametrize(("selection", "cause"), [("env_file", "production.env"), ("file_list", "base.yaml")])
 def test_option_that_the_runner_was_not_given_is_named(tmp_path, selection, cause):
-    known: Selection = SELECTIONS[selection]
+    known = SELECTIONS[selection]
     files = known.files | {"compose.yaml": "services:\n  web: {image: 'acme/web:${TAG:-latest}'}\n"}
     team = Team(tmp_path, replace(known, files=files, settings={}), SUPPLIES["variable"])
     good = team.ship(GOOD)["current"]

@@ -88,6 +88,12 @@ SELECTIONS = {
         env_file="production.env",
         settings={"env_file": "production.env"},
     ),
+    "two_env_files": Selection(
+        {"compose.yaml": SERVICES, "common.env": "TAG=unused\n"},
+        ("--env-file=common.env", "--env-file=release.env"),
+        env_file="release.env",
+        settings={"set": {"COMPOSE_ENV_FILES": "common.env,release.env"}},
+    ),
     "project_name": Selection({"compose.yaml": SERVICES}, ("--project-name=live",), settings={"project": "live"}),
 }
 TAG = "image: 'acme/web:${TAG}'"

@@ -69,14 +69,13 @@ class FakeEngine:
             definition = config["services"][service]
             name = definition.get("image") or f"{config['name']}-{service}"
             key, policy = ImageName.parse(name).key, definition.get("pull_policy")
-            is_missing = key not in self.names
+            is_missing, may_pull = key not in self.names, "--pull=never" not in rest and policy != "never"
             if "build" in definition:
                 if command == "up" and "--no-build" not in rest and ("--build" in rest or policy == "build"):
                     assert "@" not in name, "a build's tag cannot have a digest"
                     self._store(key, self._create_image(ImageName.parse(name).repository, self.checkout))
-            elif "--pull=never" not in rest and policy != "never":
-                if is_missing or policy == "always" or (command == "pull" and policy != "missing"):
-                    self._store(key, self.registry[key])
+            elif may_pull and (is_missing or policy == "always" or (command == "pull" and policy != "missing")):
+                self._store(key, self.registry[key])
             if command == "up":
                 self._start(config["name"], service, definition, name, options)
 
