@@ -95,14 +95,14 @@ class Oracle:
         assert row.is_live == (deployment is self.journal.live), f"{deployment} has live={row.is_live}."
         assert row.is_rolled_back == deployment.is_rolled_back, f"{deployment} has rolled_back={row.is_rolled_back}."
         assert row.good is None, f"No one has marked {deployment}, but it has good={row.good}."
-        assert build.commit.startswith(row.commit), f"{deployment} has the commit of another build."
+        assert build.commit.startswith(row.commit.lower()), f"{deployment} has the commit of another build."
         if registration is None:
             other_versions = {other.build.version for other in self.journal.deployments} - {build.version}
             assert row.version not in other_versions, f"{deployment} has the version {row.version}."
             assert not row.migrations, f"{deployment} has the migrations of another build."
             return
         assert row.version == registration.version, f"{deployment} has the version {row.version}."
-        assert row.commit.startswith(registration.commit), f"{deployment} lacks its registered commit."
+        assert row.commit.lower().startswith(registration.commit.lower()), f"{deployment} lacks its registered commit."
         assert "".join(row.migrations) == registration.migration, f"{deployment} has migrations {row.migrations}."
         if deployment.registered_ids != {row.id}:
             self._check_registered_ids(deployment)
@@ -136,6 +136,8 @@ class Oracle:
             questions.append(GateQuestion(build.version))
         if row.commit:
             questions.append(GateQuestion(build.version, commit=build.commit))
+        if row.commit or build.commit.startswith(row.version):
+            questions.append(GateQuestion(build.commit[: (7, 9, 40)[build.number % 3]]))
         return questions
 
     def _check_default_target(self) -> None:

@@ -30,8 +30,8 @@ TICK = timedelta(seconds=20)  # every task is due again after this long
 MAX_RUN_TICKS = 60
 PUBLIC_URL = "http://127.0.0.1:9"  # requests to it are intercepted
 PRODUCTION = {"service": "shop", "environment": "production"}
-OBSERVER_PACKAGES = ("apps.detection.",)
-TASK_PACKAGES = ("apps.deployments.", "apps.checks.", *OBSERVER_PACKAGES)
+OBSERVER_PACKAGES = ("apps.releases.verification.", "apps.detection.")
+TASK_PACKAGES = ("apps.releases.", "apps.checks.", *OBSERVER_PACKAGES)
 # The gate refuses everything in an environment to which no playbook applies.
 STAGING_PLAYBOOK = """
 version: 1

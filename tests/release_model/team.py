@@ -53,6 +53,8 @@ class Team:
     def __init__(self, host: Host, clock: Clock, seed: int) -> None:
         self.host, self.clock = host, clock
         self.rng = random.Random(f"{type(host).__name__} {seed}")
+        self.spelling_rng = random.Random(f"spellings {type(host).__name__} {seed}")  # leaves the history as it is
+        self.names_releases_by_commit = self.spelling_rng.random() < 0.5
         self.journal = Journal(has_digests=host.shows_digest)
         self.history: list[str] = []
         self.started_at = clock.now()
@@ -261,7 +263,8 @@ class Team:
         self.build_count += 1
         number = self.build_count
         commit, digest = compute_hash(f"commit {number}")[:40], f"sha256:{compute_hash(f'image {number}')}"
-        return Build(number, f"v2.{number}.0", commit, digest, is_broken)
+        version = commit[:12] if self.names_releases_by_commit else f"v2.{number}.0"
+        return Build(number, version, commit, digest, is_broken)
 
     def _deploy(self, build: Build) -> None:
         style, timing = next(self.styles), next(self.timings)
@@ -290,10 +293,11 @@ class Team:
             self.oracle.check()
 
     def _choose_registration(self, build: Build, style: ReferenceStyle) -> Registration:
+        commit = self.spelling_rng.choice([build.commit, build.commit[:7], build.commit[:10].upper()])
         return Registration(
             version=build.version,
             reference=build.version if style is ReferenceStyle.VERSION else "",
-            commit=self.rng.choice([build.commit, build.commit, ""]),
+            commit=self.rng.choice([commit, commit, ""]),
             image_digest=self.rng.choice([build.digest, ""]) if self.host.shows_digest else "",
             migration=self.rng.choice([f"{build.number:04d}_add_column", ""]),
         )
