@@ -14,8 +14,9 @@ from django.db.models import Min, Q, QuerySet
 
 from apps.databases.models import BaselineStatus, SchemaBaseline
 from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Environment
 from apps.incidents.models import Incident
+from apps.releases.identity.release_identity import ReleaseIdentity, has_same_code
 from apps.releases.targets.candidates import list_targets
 
 MAX_GO_LIVE_DELAY = timedelta(minutes=2)
@@ -69,15 +70,6 @@ class BaselineUpdate:
     next_read_delay: timedelta | None
 
 
-def has_same_code(deployment: Deployment, other: Deployment) -> bool:
-    """Return True if one is the other, or a restart, a redeployment or a rebuild of it."""
-    if deployment == other or deployment.has_same_release(other):
-        return True
-    has_same_commit = bool(deployment.commit) and deployment.commit == other.commit
-    has_same_image = bool(deployment.image_digest) and deployment.image_digest == other.image_digest
-    return has_same_commit or has_same_image
-
-
 def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate:
     """Record which database schema the live release runs on (its baseline), from a new reading.
 
@@ -117,7 +109,7 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
     """Return how long the period's code has been live, and whether it is superseded or appears to be failing."""
     environment = period.environment
     live = period.deployment
-    is_same_code = _match_same_code(live)
+    is_same_code = ReleaseIdentity.from_deployment(live).build_same_code_filter()
     # Count from the code's first deployment, so that a restart or a redeployment does not make it look new.
     first_times = environment.deployments.filter(is_same_code).aggregate(
         deployed=Min("deployed_at"), served=Min("served_at")
@@ -138,18 +130,6 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
         has_incident=Incident.objects.active().affecting(environment).exists(),
         is_marked_bad=live.good is False or has_failed,
     )
-
-
-def _match_same_code(deployment: Deployment) -> Q:
-    """Return a filter for the deployment and any other with the same release, commit or image."""
-    condition = Q(pk=deployment.pk)
-    if deployment.release_id:
-        condition |= Q(release=deployment.release_id)
-    if deployment.commit:
-        condition |= Q(commit=deployment.commit)
-    if deployment.image_digest:
-        condition |= Q(image_digest=deployment.image_digest)
-    return condition
 
 
 def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:

@@ -9,7 +9,7 @@ from enum import StrEnum
 from operator import attrgetter
 from uuid import UUID
 
-from apps.databases.baselines import has_same_code, list_snapshot_ids
+from apps.databases.baselines import list_snapshot_ids
 from apps.databases.models import (
     BaselineStatus,
     ExemptionKind,
@@ -22,6 +22,7 @@ from apps.databases.snapshots import parse_change
 from apps.databases.sources import get_bindings, get_database_key
 from apps.deployments.models import Deployment
 from apps.providers.models import Connection
+from apps.releases.identity.release_identity import has_same_code
 from rollback_portal.sdk.capabilities.catalogue import HISTORY_KEY_PREFIX
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 

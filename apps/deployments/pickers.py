@@ -18,7 +18,7 @@ from apps.core.pickers.normalisation import normalise_name, sanitise_input
 from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.permissions import get_release_visibility, may_freeze, may_freeze_somewhere, may_see_releases
-from apps.deployments.versions import V_PREFIX_RE, list_spellings
+from apps.deployments.versions import list_spellings, strip_v_prefix
 
 PRODUCTION_FIRST = Case(When(kind="production", then=Value(0)), default=Value(1))
 
@@ -95,7 +95,7 @@ class ReleasePicker(QuerySetPicker):
         """Return the deployments whose version, commit, author, summary or reference matches every term. One query."""
         matches = self.rows
         for term in sanitise_input(query).split():
-            version = term[1:] if V_PREFIX_RE.match(term) else term  # strip the "v" of "v1.2"
+            version = strip_v_prefix(term)
             text_match = Q(author__icontains=term) | Q(summary__icontains=term) | Q(reference__iexact=term)
             matches = matches.filter(Q(version__icontains=version) | Q(commit__istartswith=term) | text_match)
         return self._load_choices(matches[: MAX_SUGGESTIONS + 1])  # the extra row shows that there are more

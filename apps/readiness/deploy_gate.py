@@ -10,13 +10,13 @@ from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import find_release_blocks
 from apps.deployments.models import Environment, Freeze, Service
-from apps.deployments.versions import get_commit_hash
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
 from apps.releases.gate import identity, promotion, redeployment
 from apps.releases.gate.identification import Identification, identify
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName, parse_name
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import Resolution
 from apps.releases.marking import get_known_bad_reason
 from apps.releases.verdicts import KNOWN_BAD, Verdict
@@ -112,8 +112,7 @@ def check_redeployment_approved(service: Service, environment: Environment, vers
 
 def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block an abbreviated commit hash that matches several releases."""
-    # The version itself may be a hash. Pass it as `commit`, because `get_commit_hash` ignores an all-digit `version`.
-    prefix = parse_name(version, commit).commit_hash or get_commit_hash(version="", commit=version)
+    prefix = parse_name(version, commit).possible_commit_hash
     candidates = resolving.list_commit_candidates(service.pk, prefix)  # empty unless the prefix is ambiguous
     if not candidates:
         return []
@@ -149,7 +148,7 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     """Return advice for a blocked release, suggesting a digest or commit if the requested name is ambiguous."""
     name = resolution.name
     advice = f"Release the fix as a new version, or mark {name} as known good again with a reason."
-    digests = {resolving.get_digest(deployment) for deployment in resolution.candidates}  # all that the name may mean
+    digests = {ReleaseIdentity.load(deployment).digest for deployment in resolution.candidates}
     digests.discard("")  # from deployments without an image digest
     names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
     if names_exact_image:
@@ -182,7 +181,7 @@ def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
     version is omitted if the viewer cannot see its environment (`is_redacted`).
     """
     deployment = verdict.deployment
-    is_other_image = name.digest and not name.has_digest(resolving.get_digest(deployment))
+    is_other_image = name.digest and not name.has_digest(ReleaseIdentity.load(deployment).digest)
     if is_other_image:
         release = "a release" if verdict.is_redacted else deployment.version
         return f"{name} has the same code as {release}, which"

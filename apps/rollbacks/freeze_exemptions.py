@@ -11,10 +11,10 @@ from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import is_same_commit
 from apps.releases.gate.identity import is_release
 from apps.releases.gate.promotion import has_served
 from apps.releases.identity.names import ReleaseName
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
@@ -68,7 +68,8 @@ def _served_before(deployment: Deployment, cutoff: datetime) -> bool:
 
 
 def _has_merged(run: Rollback, commit: str) -> bool:
-    return any(is_same_commit(step.baseline.get("merge_commit", ""), commit) for step in run.steps.all())
+    merges = [ReleaseIdentity(commit=step.baseline.get("merge_commit", "")) for step in run.steps.all()]
+    return any(merge.has_recorded_commit(commit) for merge in merges)
 
 
 def _has_reverted(run: Rollback) -> bool:

@@ -6,7 +6,8 @@ import pytest
 
 from apps.deployments.models import Deployment
 from apps.health.served_version import fetch_version
-from apps.releases.tracking.serving import check_serving, matches_deployment
+from apps.releases.identity.resolving import is_reported_version
+from apps.releases.tracking.serving import check_serving
 from tests.incidents.factories import create_live_deployment
 
 
@@ -54,10 +55,10 @@ def test_unavailable_version_is_unreadable(environment, provider_simulators):
 )
 def test_matches_by_reference_version_or_commit(observed, expected):
     assert (
-        matches_deployment(observed, Deployment(reference="dpl_1", version="v2.30.4", commit="a1b2c3d4e5f6"))
+        is_reported_version(Deployment(reference="dpl_1", version="v2.30.4", commit="a1b2c3d4e5f6"), observed)
         is expected
     )
 
 
 def test_empty_commit_matches_nothing():
-    assert not matches_deployment("v1", Deployment(reference="dpl_1", version="v2", commit=""))
+    assert not is_reported_version(Deployment(reference="dpl_1", version="v2", commit=""), "v1")

@@ -8,8 +8,8 @@ from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment, Pin
 from apps.drills.models import Drill
 from apps.drills.unattended import results, starting
+from apps.releases.identity.release_identity import has_same_build
 from apps.releases.targets.candidates import resolve_target
-from apps.releases.tracking.live_history import has_same_artefact
 from apps.rollbacks.engine import worker
 from tests.release_model import team as team_module
 from tests.release_model.portal import MAX_RUN_TICKS, Portal
@@ -59,7 +59,7 @@ def test_repeated_drills_restore_the_live_release(host, clock, monkeypatch):
         portal.skip(timedelta(days=1))
         current = Environment.objects.get(pk=environment.pk)
         assert host.get_serving() == serving
-        assert has_same_artefact(current.live, environment.live)
+        assert has_same_build(current.live, environment.live)
         assert resolve_target(current, None, before=clock.now()).version == target.version
         assert not current.deployments.exclude(rolled_back_by="").exists()
         assert not (Pin.objects.filter(lifted_at=None).exists())

@@ -23,7 +23,7 @@ from apps.health import error_rate
 from apps.incidents import environment_status
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.library import get_definition
-from apps.releases.tracking.live_history import has_same_artefact
+from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.changes import get_changes, summarize
@@ -119,7 +119,7 @@ def _stop_if_necessary(run: Rollback, *, is_overdue: bool) -> None:
 def _is_other_release_live(run: Rollback) -> bool:
     live = run.environment.live
     own_releases = filter(None, (run.previous, run.target))
-    return live is not None and not any(has_same_artefact(live, release) for release in own_releases)
+    return live is not None and not any(has_same_build(live, release) for release in own_releases)
 
 
 def _should_wait_for_recovery(run: Rollback) -> bool:

@@ -18,6 +18,7 @@ from apps.releases.api.schemas import (
 )
 from apps.releases.identity import resolving
 from apps.releases.identity.names import parse_name
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.verification.reverification import verify_again
 
 router = Router(tags=["deployments"])
@@ -79,7 +80,7 @@ def _find_newest(environment: Environment, query: VerificationQuery) -> Deployme
     deployments = environment.deployments.select_related("service", "environment")
     matches = resolving.find_deployments(deployments, query.version)
     if commit := query.commit.lower():
-        matches = [match for match in matches if _may_have_commit(match, commit)]
+        matches = [match for match in matches if ReleaseIdentity.load(match).may_have_commit(commit)]
         if not matches:
             # The version may not be registered yet, so look for its commit among deployments found only by polling.
             unregistered = deployments.filter(discovered=True)
@@ -96,14 +97,8 @@ def _require_single_commit(query: VerificationQuery, matches: Sequence[Deploymen
     releases = resolving.list_releases(matches)
     if not hash_prefix:
         return
-    candidate_commits = {release.commit for release in releases if release.commit.startswith(hash_prefix)}
-    if len(candidate_commits) > 1:
+    identities = [ReleaseIdentity(commit=release.commit) for release in releases]
+    if resolving.has_several_commits(identity for identity in identities if identity.may_have_commit(hash_prefix)):
         raise resolving.build_ambiguity_error(
             explicit_hash or query.version, releases, advice="Use the full commit hash."
         )
-
-
-def _may_have_commit(deployment: Deployment, commit: str) -> bool:
-    """Either hash may be abbreviated, and an unknown commit matches any."""
-    known_commit = resolving.get_commit(deployment).lower()
-    return known_commit.startswith(commit) or commit.startswith(known_commit)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -10,7 +9,6 @@ from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
 from apps.deployments.models import Deployment, Release, Service
 from apps.releases.identity import resolving
-from apps.releases.identity.names import ReleaseName
 from apps.releases.identity.resolving import Resolution
 
 
@@ -40,7 +38,7 @@ def identify(resolution: Resolution, service: Service, visibility: Visibility) -
     name = resolution.name
     matches = [match for match in resolution.matches if is_visible(match, visibility)]
     if releases := resolving.list_releases(matches):
-        is_digest_match = is_one_image(name, matches)  # unambiguous even if several releases produced that image
+        is_digest_match = Resolution(name, matches).is_one_image
         if is_digest_match or len(releases) == 1:
             return Identification(IdentificationState.IDENTIFIED, releases[0])
         ambiguity = resolving.describe_ambiguity(str(name), releases)
@@ -62,11 +60,6 @@ def identify(resolution: Resolution, service: Service, visibility: Visibility) -
         IdentificationState.UNKNOWN,
         warning=f"{name} is not a known release of {service.name}{scope}, so it has no history to check.{advice}",
     )
-
-
-def is_one_image(name: ReleaseName, matches: Sequence[Deployment]) -> bool:
-    """Return True if the name matched by digest. Several commits may have produced that image."""
-    return any(name.has_digest(resolving.get_digest(match)) for match in matches)
 
 
 def is_visible(deployment: Deployment, visibility: Visibility) -> bool:

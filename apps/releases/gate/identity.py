@@ -12,9 +12,9 @@ from dataclasses import replace
 from django.db.models import QuerySet
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import is_same_commit
 from apps.releases.identity.names import ReleaseName, parse_name
-from apps.releases.identity.resolving import Resolution, get_commit, get_digest, resolve
+from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.identity.resolving import Resolution, has_several_commits, resolve
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_release_verdicts, list_verdicts
 
@@ -32,12 +32,9 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
     name = parse_name(version)
     resolution = resolve(environment.deployments.all(), name)
     deployments = [deployment for deployment in resolution.candidates if _has_label(deployment, name)]
-    registered_commits = {deployment.commit for deployment in deployments}
-    known_commits = {commit.strip(), *registered_commits}
-    known_commits.discard("")
-    longest_commit = max(known_commits, key=len, default="")  # the others may be abbreviations of it
-    has_several_commits = not all(is_same_commit(known_commit, longest_commit) for known_commit in known_commits)
-    if has_several_commits:
+    if has_several_commits(
+        [ReleaseIdentity(commit=commit.strip()), *map(ReleaseIdentity.from_deployment, deployments)]
+    ):
         return True
     if all(deployment.commit for deployment in deployments):
         return False
@@ -58,7 +55,7 @@ def _was_rolled_back_to_same_label(
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     """Return whether `version` and `commit`, which may be empty, identify this deployment."""
     name = parse_name(version, commit)
-    digest = get_digest(deployment)
+    digest = ReleaseIdentity.load(deployment).digest
     if name.has_digest(digest):
         return True
     if name.digest and digest:
@@ -71,7 +68,7 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
         if deployment not in resolution.matches:
             return False
     if name.commit and deployment.commit:
-        return is_same_commit(deployment.commit, name.commit)
+        return ReleaseIdentity.from_deployment(deployment).has_recorded_commit(name.commit)
     # There are no commits to compare, so trust the version unless it has been reused for different code.
     return not is_ambiguous(environment, version, commit)
 
@@ -93,8 +90,7 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
     `resolution` has the parsed name and the deployments that it may refer to.
     """
     name = resolution.name
-    is_digest_registered = any(name.has_digest(get_digest(match)) for match in resolution.matches)
-    if is_digest_registered:
+    if resolution.is_one_image:
         verdicts = _list_known_image_verdicts(environment, resolution)
     else:
         verdicts = _list_verdicts(environment, [*resolution.candidates, *resolution.other_builds])
@@ -115,7 +111,7 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
 def _list_known_image_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:
     """Return the known-bad and rolled-back marks on a registered image, and on the code that it was built from."""
     verdicts = _list_verdicts(environment, resolution.matches)
-    if any(get_commit(match) for match in resolution.matches):
+    if any(ReleaseIdentity.load(match).commit for match in resolution.matches):
         return verdicts
 
     # No commit is stored for the image, so identify its code by the commit or version that the caller supplied.
@@ -131,15 +127,7 @@ def is_build_rollback(verdict: Verdict) -> bool:
     """Return whether the verdict records a rollback to a different image that was built from the same code."""
     source = verdict.deployment
     target = source.rolled_back_to if verdict.kind == ROLLED_BACK else None
-    if target is None:
-        return False
-    source_digest = get_digest(source)
-    if not source_digest or source_digest == get_digest(target):
-        return False
-    if get_commit(source) and get_commit(target):
-        return is_same_commit(get_commit(source), get_commit(target))
-    # A commit is unknown, so an equal version label stands in for equal code.
-    return parse_name(source.version).has_same_label(parse_name(target.version))
+    return target is not None and ReleaseIdentity.load(source).is_rebuild_of(ReleaseIdentity.load(target))
 
 
 def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) -> list[Verdict]:
@@ -178,8 +166,7 @@ def _select_for_new_build(verdicts: Sequence[Verdict]) -> list[Verdict]:
 
 
 def _has_label(deployment: Deployment, name: ReleaseName) -> bool:
-    stored_name = parse_name(deployment.version)
-    return name.has_same_label(stored_name) and name.is_modified == stored_name.is_modified
+    return ReleaseIdentity.from_deployment(deployment).has_label(name)
 
 
 def _was_label_rolled_back(deployment: Deployment, name: ReleaseName) -> bool:

@@ -9,9 +9,9 @@ from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState
 from apps.deployments import events
 from apps.deployments.models import Deployment, Pin
-from apps.deployments.versions import is_same_commit
 from apps.releases.identity.names import ReleaseName, add_digest, parse_name
-from apps.releases.identity.resolving import get_digest, resolve, resolve_commit
+from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.identity.resolving import names_same_commit, resolve
 from apps.timeline.models import Event
 
 APPROVAL_KIND = "deployment.redeploy"
@@ -41,7 +41,7 @@ def covers(approval_request: ApprovalRequest, service_id: UUID, name: ReleaseNam
         return bool(digests) and all(approved.has_digest(digest) for digest in digests)
     if trust_label and approved.has_same_label(name):
         return True
-    if not is_same_commit(resolve_commit(service_id, approved), resolve_commit(service_id, name)):
+    if not names_same_commit(service_id, approved, name):
         return False
     return _covers_build(service_id, approved, name)
 
@@ -86,4 +86,7 @@ def get_verified_content(approval_request: ApprovalRequest) -> dict[str, str] | 
 
 def _list_digests(service_id: UUID, name: ReleaseName) -> set[str]:
     """Return the image digests of the deployments that the name identifies, with "" for an unknown one."""
-    return {get_digest(match) for match in resolve(Deployment.objects.filter(service=service_id), name).matches}
+    return {
+        ReleaseIdentity.load(match).digest
+        for match in resolve(Deployment.objects.filter(service=service_id), name).matches
+    }

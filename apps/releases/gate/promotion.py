@@ -18,8 +18,9 @@ from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
 from apps.releases.gate import identity
-from apps.releases.gate.identification import is_one_image, is_visible
-from apps.releases.identity.resolving import Resolution, get_commit
+from apps.releases.gate.identification import is_visible
+from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.identity.resolving import Resolution, has_several_commits
 from apps.releases.targets.eligibility import TargetStatus, get_eligibility
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verdicts import get_verdict
@@ -137,7 +138,7 @@ def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
     if not source_deployments:
         return _Outcome(RequirementState.NEVER_DEPLOYED)
 
-    is_matched_by_digest = is_one_image(resolution.name, resolution.matches)
+    is_matched_by_digest = resolution.is_one_image
     deployments_per_build = [source_deployments] if is_matched_by_digest else _group_by_release(source_deployments)
     outcomes = [_get_outcome(_select_decisive(deployments)) for deployments in deployments_per_build]
     states = {outcome.state for outcome in outcomes}
@@ -152,9 +153,7 @@ def _is_ambiguous(resolution: Resolution) -> bool:
     has_stable_identifier = name.has_fixed_label or name.commit_hash or name.digest  # unlike "latest" or a branch
     if not resolution.matches:  # an unknown release, so only the form of its name can tell
         return not has_stable_identifier
-    commits = {get_commit(match) for match in resolution.matches}
-    commits.discard("")
-    return len(commits) > 1 and not is_one_image(name, resolution.matches)  # several commits can build the same image
+    return has_several_commits(map(ReleaseIdentity.load, resolution.matches)) and not resolution.is_one_image
 
 
 def _get_outcome(deployment: Deployment) -> _Outcome:
@@ -225,7 +224,7 @@ def is_return(environment: Environment, resolution: Resolution) -> bool:
         # The target of a rollback that is still blocking new releases (the pin) counts too.
         pin = get_active_pin(environment)
         return pin is not None and identity.is_release(pin.deployment, name.text, name.commit)
-    if is_one_image(name, previously_live):  # matched by digest, so the name cannot mean anything else
+    if Resolution(name, previously_live).is_one_image:  # matched by digest, so the name cannot mean anything else
         return True
 
     # A version or tag can be reused, so it must not also match a newer release that has never been live here.

@@ -29,7 +29,6 @@ from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_active
 from apps.deployments.event_names import get_environment_names
 from apps.deployments.models import Environment, Pin
-from apps.deployments.versions import get_commit_hash
 from apps.releases.gate import identity
 from apps.releases.gate.pin_approvals import APPROVAL_KIND, covers, get_verified_content, list_pin_requests
 from apps.releases.identity import resolving
@@ -245,10 +244,7 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
 
 def _require_unambiguous_version(environment: Environment, version: str) -> None:
     """Raise an error if the version is a short hash of several commits, or a label of several releases."""
-    name = parse_name(version)
-    # `parse_name` takes an all-digit version for a build number, but it could also be a short hash.
-    version_as_hash = get_commit_hash(version="", commit=version)
-    commit_hash = version_as_hash or name.commit_hash
+    commit_hash = parse_name(version).possible_commit_hash
     if candidates := resolving.list_commit_candidates(environment.service_id, commit_hash):
         raise resolving.build_ambiguity_error(version, candidates, advice="Enter the full hash.", field="version")
     if identity.is_ambiguous(environment, version):

@@ -16,8 +16,8 @@ from django.db.models import Q
 from apps.deployments import events
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import is_same_version
 from apps.releases.identity.linking import link_deployment
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.host import HostReport
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
@@ -162,8 +162,8 @@ def _is_same_deployment(deployment: Deployment, hosted: HostedDeployment) -> boo
     if workload_created_at and deployment.created_at < workload_created_at:
         # It belongs to an earlier workload, unless CI registered it just before creating this one.
         was_stored_just_before = workload_created_at - deployment.created_at < MAX_REGISTRATION_LEAD
-        has_same_commit = bool(hosted.commit) and deployment.commit.startswith(hosted.commit)
-        has_same_code = has_same_commit or is_same_version(deployment.version, hosted.version)
+        stored, listed = ReleaseIdentity.from_deployment(deployment), ReleaseIdentity(hosted.version, hosted.commit)
+        has_same_code = stored.has_same_commit(listed) or stored.has_same_version(listed)
         return is_registered_by_ci and was_stored_just_before and has_same_code
 
     # Otherwise, assume a match unless the version names can be compared and differ.

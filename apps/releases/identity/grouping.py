@@ -9,9 +9,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from apps.deployments.versions import SHORT_COMMIT_LENGTH
-from apps.releases.identity.names import parse_name
-
-MIN_DIGEST_LENGTH = 64  # hex digits
+from apps.releases.identity.release_identity import ReleaseIdentity
 
 
 class DeploymentIdentity(NamedTuple):
@@ -26,25 +24,8 @@ class DeploymentIdentity(NamedTuple):
     release_id: UUID | None
 
     @property
-    def commit_hash(self) -> str:
-        return parse_name(self.version, self.commit).commit_hash
-
-    @property
-    def version_number(self) -> str:
-        """The normalised number, such as "1.2.0" or "api@1.2.0". Empty if absent, or for a dirty tree or moved tag."""
-        name = parse_name(self.version)
-        if name.is_modified or not name.number:
-            return ""
-        return f"{name.package}@{name.full_number}" if name.package else name.full_number
-
-    @property
-    def digest(self) -> str:
-        """The image digest, which a version such as "app@sha256:…" may also supply."""
-        if self.image_digest:
-            return self.image_digest
-        named_digest = parse_name(self.version).digest
-        _, _, digest_hex = named_digest.partition(":")
-        return named_digest if len(digest_hex) >= MIN_DIGEST_LENGTH else ""
+    def identity(self) -> ReleaseIdentity:
+        return ReleaseIdentity(self.version, self.commit, self.image_digest)
 
 
 Keys = dict[DeploymentIdentity, str]
@@ -96,7 +77,7 @@ def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -
             continue
         if key := _get_only(keys_by_id[deployment.immutable_id]):
             inferred_keys[deployment] = key
-        elif number := deployment.version_number:
+        elif number := deployment.identity.version_number:
             inferred_keys[deployment] = _get_only(keys_by_version[number]) or f"version:{number}"
     return inferred_keys
 
@@ -104,9 +85,9 @@ def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -
 def get_release_fields(key: str, deployments: Sequence[DeploymentIdentity]) -> dict[str, object]:
     """Return the fields of the release with this key. `deployments` are its deployments, oldest first."""
     oldest = deployments[0]
-    numbered = [deployment for deployment in deployments if deployment.version_number]
+    numbered = [deployment for deployment in deployments if deployment.identity.version_number]
     version = numbered[0].version if numbered else oldest.version
-    digests = {deployment.digest for deployment in deployments if deployment.digest}
+    digests = {deployment.identity.digest for deployment in deployments if deployment.identity.digest}
 
     kind, _, identity = key.partition(":")
     commit = ""
@@ -128,7 +109,11 @@ def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, 
     image is unknown. The others get "build:<hash>@<digest>".
     """
     commit = key.removeprefix("commit:")
-    build_keys = {deployment: f"build:{commit}@{deployment.digest}" for deployment in deployments if deployment.digest}
+    build_keys = {
+        deployment: f"build:{commit}@{deployment.identity.digest}"
+        for deployment in deployments
+        if deployment.identity.digest
+    }
     image_count = len(set(build_keys.values()))
     if image_count < 2:
         return {key: deployments}
@@ -141,7 +126,7 @@ def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, 
         if build_key is None:  # infer the image from deployments with the same provider ID or version, if they agree
             possible_keys = build_keys_by_provider_id[deployment.immutable_id]
             if not possible_keys:
-                possible_keys = build_keys_by_version[deployment.version_number]
+                possible_keys = build_keys_by_version[deployment.identity.version_number]
             build_key = _get_only(possible_keys) or key
         builds[build_key].append(deployment)
     return builds
@@ -151,11 +136,11 @@ def _assign_commit_keys(deployments: Sequence[DeploymentIdentity]) -> Keys:
     """Return the release key of each deployment that has a commit, expanding unambiguous abbreviated hashes."""
     hashes_by_prefix = defaultdict(set)
     for deployment in deployments:
-        hashes_by_prefix[deployment.commit_hash[:SHORT_COMMIT_LENGTH]].add(deployment.commit_hash)
+        hashes_by_prefix[deployment.identity.commit_hash[:SHORT_COMMIT_LENGTH]].add(deployment.identity.commit_hash)
 
     keys = {}
     for deployment in deployments:
-        if commit := deployment.commit_hash:
+        if commit := deployment.identity.commit_hash:
             similar_hashes = hashes_by_prefix[commit[:SHORT_COMMIT_LENGTH]]
             keys[deployment] = f"commit:{_expand_hash(commit, similar_hashes)}"
     return keys
@@ -178,15 +163,15 @@ def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: K
     The key is "commit:<hash>" if other deployments show which commit the image was built from, else "image:<digest>".
     """
     image_keys = {
-        deployment: f"image:{deployment.digest}"
+        deployment: f"image:{deployment.identity.digest}"
         for deployment in deployments
-        if deployment.digest and deployment not in commit_keys
+        if deployment.identity.digest and deployment not in commit_keys
     }
-    commit_keys_by_digest = _index(commit_keys, lambda deployment: deployment.digest)
+    commit_keys_by_digest = _index(commit_keys, lambda deployment: deployment.identity.digest)
     commit_keys_by_image = _match_images_by_version(image_keys, commit_keys)
     release_keys = {}
     for deployment, image_key in image_keys.items():
-        candidate_keys = commit_keys_by_digest[deployment.digest]
+        candidate_keys = commit_keys_by_digest[deployment.identity.digest]
         if not candidate_keys:  # fall back to deployments with the same version number
             candidate_keys = commit_keys_by_image[image_key]
         release_keys[deployment] = _get_only(candidate_keys) or image_key  # use a candidate only if it is unique
@@ -201,7 +186,7 @@ def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict
     """
     commits_by_version = _index(commit_keys, _get_version_number)
     images_by_version = _index(image_keys, _get_version_number)
-    commits_with_image = {key for deployment, key in commit_keys.items() if deployment.digest}
+    commits_with_image = {key for deployment, key in commit_keys.items() if deployment.identity.digest}
     commits_by_image: defaultdict[str, set[str]] = defaultdict(set)
     for version, version_images in images_by_version.items():
         image_key = _get_only(version_images)
@@ -231,4 +216,4 @@ def _get_immutable_id(deployment: DeploymentIdentity) -> str:
 
 
 def _get_version_number(deployment: DeploymentIdentity) -> str:
-    return deployment.version_number
+    return deployment.identity.version_number

@@ -154,8 +154,8 @@ def _build_identity_filter(seeds: Collection[DeploymentIdentity]) -> Q:
 
     The queryset must define the `commit_prefix` alias.
     """
-    prefixes = {seed.commit_hash[:SHORT_COMMIT_LENGTH] for seed in seeds if seed.commit_hash}
-    digests = {seed.digest for seed in seeds if seed.digest}
+    prefixes = {seed.identity.commit_hash[:SHORT_COMMIT_LENGTH] for seed in seeds if seed.identity.commit_hash}
+    digests = {seed.identity.digest for seed in seeds if seed.identity.digest}
     immutable_ids = {seed.immutable_id for seed in seeds if seed.immutable_id}
     release_ids = {seed.release_id for seed in seeds if seed.release_id}
     return (

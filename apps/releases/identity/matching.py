@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment
-from apps.deployments.versions import get_commit_hash, get_version_number, is_same_commit, is_same_version
+from apps.releases.identity.comparison import get_version_number
+from apps.releases.identity.release_identity import ReleaseIdentity
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
 MAX_REGISTRATION_GAP = timedelta(minutes=30)  # between a deployment and a registration that only the time connects
-LABEL_SUFFIX_RE = re.compile(r"(?: \(.*\)|\+[0-9a-f]{6})$")  # providers add one to distinguish rebuilds of a version
 ID_PREFIX_RE = re.compile(r"[a-z]+[_-]")
 NUMBER_RE = re.compile(r"[0-9]+")
 HEX_DIGIT_RE = re.compile(r"[0-9a-f]")
@@ -20,67 +20,10 @@ MIN_OPAQUE_ID_LENGTH = 16
 
 
 @dataclass(frozen=True)
-class Identity:
-    """What one source knows about a deployment. Unknown values are empty."""
-
-    reference: str
-    version: str
-    commit: str
-    image_digest: str
-
-    @classmethod
-    def from_deployment(cls, deployment: Deployment) -> Identity:
-        return cls(deployment.reference, deployment.version, deployment.commit, deployment.image_digest)
-
-    @property
-    def commit_hash(self) -> str:
-        return get_commit_hash(self.version, self.commit)
-
-    @property
-    def base_version(self) -> str:
-        return LABEL_SUFFIX_RE.sub("", self.version)
-
-    @property
-    def has_own_reference(self) -> bool:
-        """Whether the reference is more than a copy of the version or the commit."""
-        is_copy = is_same_version(self.reference, self.version) or is_same_commit(self.reference, self.commit)
-        return bool(self.reference) and not is_copy
-
-    def shares_digest(self, other: Identity) -> bool:
-        return bool(self.image_digest) and self.image_digest == other.image_digest
-
-    def shares_commit(self, other: Identity) -> bool:
-        return is_same_commit(self.commit_hash, other.commit_hash)
-
-    def shares_version(self, other: Identity) -> bool:
-        return is_same_version(self.version, other.version) or is_same_version(self.version, other.base_version)
-
-    def has_other_content(self, other: Identity) -> bool:
-        """Return True if the digests or the commits prove that the two differ."""
-        if self.image_digest and other.image_digest:
-            return self.image_digest != other.image_digest
-        has_both_commits = bool(self.commit_hash and other.commit_hash)
-        return has_both_commits and not self.shares_commit(other)
-
-    def has_other_version(self, other: Identity) -> bool:
-        """Return True if the versions differ and follow the same naming scheme, as `v1.4.0` and `v1.5.0` do.
-
-        Versions with different schemes, such as `v1.4.0` and `latest`, may name the same release.
-        """
-        if self.shares_version(other):
-            return False
-        return _get_version_scheme(self.base_version) == _get_version_scheme(other.base_version)
-
-    def is_repeat_of(self, other: Identity) -> bool:
-        """Return True if both can be registrations of the same release."""
-        return is_same_version(self.version, other.version) and not self.has_other_content(other)
-
-
-@dataclass(frozen=True)
 class Candidate:
     """A deployment at the provider. It has the provider's current entry, a row, or both."""
 
-    identity: Identity
+    identity: ReleaseIdentity
     aliases: tuple[str, ...]
     deployed_at: datetime | None
     hosted: HostedDeployment | None
@@ -102,7 +45,9 @@ class Candidate:
         return min(gaps, default=timedelta.max)
 
 
-def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
+def match_by_evidence(
+    claim: ReleaseIdentity, claimed_at: datetime, candidates: Sequence[Candidate]
+) -> Candidate | None:
     """Find the deployment that CI reported (`claim`) among the hosting provider's deployments (`candidates`).
 
     A matching ID decides. Otherwise, choose the best of those with the same image digest, commit, version or alias.
@@ -115,8 +60,8 @@ def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequenc
 
     def rank(match: Candidate) -> tuple[bool, bool, bool, timedelta]:
         """Return a sort key that puts the best match first. The most serious drawback is compared first."""
-        lacks_same_digest = not claim.shares_digest(match.identity)
-        has_other_version = claim.has_other_version(match.identity)
+        lacks_same_digest = not claim.has_same_digest(match.identity)
+        has_other_version = _has_other_version(claim, match.identity)
         is_not_ready = match.hosted is not None and not match.hosted.ready
         return lacks_same_digest, has_other_version, is_not_ready, match.get_gap(claimed_at)
 
@@ -124,7 +69,7 @@ def match_by_evidence(claim: Identity, claimed_at: datetime, candidates: Sequenc
     return min(matches, key=rank, default=None)
 
 
-def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
+def match_by_time(claim: ReleaseIdentity, claimed_at: datetime, candidates: Sequence[Candidate]) -> Candidate | None:
     """Return the provider's newest deployment if timing alone suggests that it is the one CI reported (`claim`).
 
     This is the only way to match `v1.4.0` to an image that is just tagged `latest`.
@@ -138,13 +83,17 @@ def match_by_time(claim: Identity, claimed_at: datetime, candidates: Sequence[Ca
         return None
     if _has_provider_reference(claim, candidates):  # the claim names a specific deployment, so do not guess
         return None
-    if claim.has_other_content(latest.identity) or claim.has_other_version(latest.identity):
+    if claim.differs_from(latest.identity) or _has_other_version(claim, latest.identity):
         return None
     return latest if latest.get_gap(claimed_at) <= MAX_REGISTRATION_GAP else None
 
 
 def match_rebuild(
-    claim: Identity, claimed_at: datetime, earlier: Candidate, candidates: Sequence[Candidate], live_reference: str
+    claim: ReleaseIdentity,
+    claimed_at: datetime,
+    earlier: Candidate,
+    candidates: Sequence[Candidate],
+    live_reference: str,
 ) -> Candidate | None:
     """Detect a pipeline rerun, and return the new, live deployment that it created. Otherwise, return None.
 
@@ -154,7 +103,7 @@ def match_rebuild(
         return None  # CI has not reported `earlier` before, so this is not a rerun
     if earlier.get_gap(claimed_at) <= MAX_REGISTRATION_GAP:
         return None  # `earlier` is recent enough to be the reported deployment itself
-    if claim.shares_digest(earlier.identity) or _is_named_by_reference(claim, earlier):
+    if claim.has_same_digest(earlier.identity) or _is_named_by_reference(claim, earlier):
         return None  # the report identifies `earlier` exactly
     latest = match_by_time(claim, claimed_at, candidates)
     if latest is None or latest.hosted is None:
@@ -163,7 +112,7 @@ def match_rebuild(
     return latest if is_live else None
 
 
-def _is_named_by_reference(claim: Identity, candidate: Candidate) -> bool:
+def _is_named_by_reference(claim: ReleaseIdentity, candidate: Candidate) -> bool:
     """Return True if CI's report (`claim`) has the candidate's ID (reference) or alias, and does not contradict it."""
     identity = candidate.identity
     has_real_id = claim.has_own_reference  # False if CI just reused the version or commit as the ID
@@ -175,33 +124,33 @@ def _is_named_by_reference(claim: Identity, candidate: Candidate) -> bool:
     if not candidate.is_registered:
         # The candidate's details came from the provider. CI may report a merge commit or name versions differently,
         # so reject the match only if the code and the version both differ.
-        differs_in_both = claim.has_other_content(identity) and claim.has_other_version(identity)
+        differs_in_both = claim.differs_from(identity) and _has_other_version(claim, identity)
         return not differs_in_both
 
     # The candidate's details came from an earlier CI report, so at least the versions must agree.
     if matches_id and has_real_id:
-        return is_same_version(claim.version, identity.version)
+        return claim.has_same_version(identity)
     return claim.is_repeat_of(identity)  # weaker evidence, so compare the digest or commit as well as the version
 
 
-def _has_evidence(claim: Identity, candidate: Candidate) -> bool:
+def _has_evidence(claim: ReleaseIdentity, candidate: Candidate) -> bool:
     """Return True if what CI reported (`claim`) matches the candidate's digest, commit, version or alias."""
     identity = candidate.identity
-    if claim.has_other_content(identity):  # the digests or commits differ
+    if claim.differs_from(identity):  # the digests or commits differ
         return False
     # If CI has reported the candidate before, both reports must have the same version.
     if candidate.is_registered and not claim.is_repeat_of(identity):
         return False
-    if claim.shares_digest(identity) or claim.shares_commit(identity):
+    if claim.has_same_digest(identity) or claim.has_same_commit(identity):
         return True
     # A version without a number, such as "main", is reused by many releases and so proves nothing.
     is_numbered_version = bool(NUMBER_RE.search(claim.version))
-    if is_numbered_version and claim.shares_version(identity):
+    if is_numbered_version and identity.has_version(claim.version):
         return True
     return claim.reference in candidate.aliases
 
 
-def _has_provider_reference(claim: Identity, candidates: Sequence[Candidate]) -> bool:
+def _has_provider_reference(claim: ReleaseIdentity, candidates: Sequence[Candidate]) -> bool:
     """Return True if the ID that CI reported (`claim.reference`) looks like one that the hosting provider issued."""
     if not claim.has_own_reference:  # it is empty, or only repeats the version or commit
         return False
@@ -231,6 +180,16 @@ def _get_id_format(reference: str) -> str:
         return layout
     prefix = ID_PREFIX_RE.match(reference)
     return prefix.group() if prefix else reference
+
+
+def _has_other_version(claim: ReleaseIdentity, other: ReleaseIdentity) -> bool:
+    """Return True if the versions differ and follow the same naming scheme, as `v1.4.0` and `v1.5.0` do.
+
+    Versions with different schemes, such as `v1.4.0` and `latest`, may name the same release.
+    """
+    if other.has_version(claim.version):
+        return False
+    return _get_version_scheme(claim.base_version) == _get_version_scheme(other.base_version)
 
 
 def _get_version_scheme(version: str) -> str:

@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
 
-from apps.deployments.versions import (
-    COMMIT_HASH_RE,
+from apps.releases.identity.comparison import (
     REVISION_SEPARATOR,
-    get_commit_hash,
     get_version_number,
+    is_commit_hash,
     is_same_commit,
     is_same_version,
 )
@@ -57,7 +56,12 @@ class ReleaseName:
     @property
     def commit_hash(self) -> str:
         """The hash of the release's commit, or "" if it is not certain."""
-        return get_commit_hash("", self.commit) or self.own_commit
+        return self.commit if is_commit_hash(self.commit) else self.own_commit
+
+    @property
+    def possible_commit_hash(self) -> str:
+        """The certain hash, or else a name of digits alone, which may be a build number or an abbreviated hash."""
+        return self.commit_hash or (self.text if is_commit_hash(self.text) else "")
 
     @property
     def full_number(self) -> str:
@@ -71,7 +75,7 @@ class ReleaseName:
 
     def has_same_label(self, other: ReleaseName) -> bool:
         """Return True if both names spell the same tag or version, such as "v1.2.0+45" and "1.2.0-45"."""
-        if self.label and is_same_version(self.label, other.label):
+        if (self.label and is_same_version(self.label, other.label)) or self.has_same_hash_label(other):
             return True
         if not self._is_comparable(other):  # one has no version number, or the packages differ
             return False
@@ -80,6 +84,13 @@ class ReleaseName:
             return self.full_number == other.full_number
         # One may be an image tag, which cannot contain "+". Docker's metadata action writes "-" instead.
         return self.full_number.replace("+", "-") == other.full_number.replace("+", "-")
+
+    def has_same_hash_label(self, other: ReleaseName) -> bool:
+        """Return True if both labels are only a hash of the same commit, such as "sha-1a2b3c4" and "1a2b3c4d"."""
+        if self.number or other.number or not (self.own_commit or other.own_commit):
+            return False
+        hashes = [name.own_commit or (name.label if name.label.isdecimal() else "") for name in (self, other)]
+        return is_same_commit(*hashes)
 
     def has_same_number(self, other: ReleaseName) -> bool:
         """Return True if the version numbers are equal, and at most one of them has build metadata."""
@@ -96,7 +107,7 @@ class ReleaseName:
 
     def list_commits(self) -> tuple[str, ...]:
         """Return the hashes that may be the release's commit. One passed with the name overrides those in it."""
-        return (self.commit,) if COMMIT_HASH_RE.fullmatch(self.commit) else self.hashes
+        return (self.commit,) if is_commit_hash(self.commit) else self.hashes
 
     def has_commit(self, commit: str) -> bool:
         """Return True if the name contains this commit, in full or abbreviated."""
@@ -195,7 +206,7 @@ def _find_own_commit(label: str) -> str:
         return described["commit"]
     if marked := MARKED_HASH_RE.fullmatch(label):
         return marked[1].lower()
-    return get_commit_hash(label)
+    return label.lower() if is_commit_hash(label) and not label.isdecimal() else ""  # digits may be a build number
 
 
 def _parse_version(label: str) -> _Version:

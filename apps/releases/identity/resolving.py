@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -11,8 +11,10 @@ from django.db.models import Q, QuerySet
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Release
-from apps.deployments.versions import SHORT_COMMIT_LENGTH, get_commit_hash, is_same_commit, list_spellings
+from apps.deployments.versions import SHORT_COMMIT_LENGTH, list_spellings
+from apps.releases.identity.comparison import is_commit_hash, is_same_commit
 from apps.releases.identity.names import IMAGE_ID_RE, ReleaseName, parse_name
+from apps.releases.identity.release_identity import ReleaseIdentity
 
 MAX_LISTED_CANDIDATES = 5
 CANDIDATE_HASH_LENGTH = 12
@@ -34,6 +36,11 @@ class Resolution:
         """The deployments that the name identifies or may mean."""
         return [*self.matches, *self.possible]
 
+    @property
+    def is_one_image(self) -> bool:
+        """Whether the name matched by digest. Several commits may have produced that image."""
+        return any(self.name.has_digest(ReleaseIdentity.load(match).digest) for match in self.matches)
+
 
 def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
     """Return those of `deployments` that `name` refers to, latest first. An exact name wins over other spellings."""
@@ -44,7 +51,7 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     # Try exact matches first: an ID, then a reference or version.
     ids = _parse_uuids(name)
     conditions = [Q(pk__in=ids) | Q(release__in=ids)]
-    if not get_commit_hash(name):  # a hash is matched by commit below
+    if not is_commit_hash(name) or name.isdecimal():  # a hash is matched by commit below
         conditions.append(Q(reference=name) | Q(version=name) | Q(immutable_id=name))
     latest_first = deployments.select_related("release").order_by("-deployed_at", "-pk")
     for condition in conditions:
@@ -73,13 +80,13 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     `environment_id` is where environment-specific names, such as revision numbers, are looked up. One query.
     """
     candidates = _load_candidates(deployments, name)
-    same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.digest)]
+    same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.identity.digest)]
     if same_image:
         return Resolution(name, matches=same_image)
 
-    candidates = [candidate for candidate in candidates if not _has_other_commit(name, candidate)]
+    candidates = [candidate for candidate in candidates if not candidate.identity.has_other_commit(name)]
     matches = _select_matches(name, candidates, environment_id)
-    is_commit_known = any(match.commit for match in matches)
+    is_commit_known = any(match.identity.commit for match in matches)
     possible = [
         candidate
         for candidate in candidates
@@ -88,7 +95,7 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
 
     # No candidate has the name's digest, or the function would have returned above. So any known digest differs.
     def is_other_image(candidate: _Candidate) -> bool:
-        return bool(name.digest and candidate.digest)
+        return bool(name.digest and candidate.identity.digest)
 
     return Resolution(
         name,
@@ -98,27 +105,36 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     )
 
 
-def get_commit(deployment: Deployment) -> str:
-    """Return the commit of the deployment's release, falling back to the deployment's own, or "" if unknown."""
-    release = deployment.release if deployment.is_linked else None  # until it is relinked, `release` may be stale
-    if release and release.commit:
-        return release.commit
-    return deployment.commit.lower()
+def is_reported_version(deployment: Deployment, version: str) -> bool:
+    """Return whether what a version endpoint reports is this deployment.
+
+    One query if they differ only in build metadata, because another deployment may have exactly that version.
+    """
+    identity, name = ReleaseIdentity.from_deployment(deployment), parse_name(version)
+    if identity.matches_name(name):
+        return True
+    deployments = Deployment.objects.filter(environment=deployment.environment_id)
+    return identity.differs_only_in_metadata(name) and deployment in find_deployments(deployments, version)
 
 
-def get_digest(deployment: Deployment) -> str:
-    """Return the deployment's image digest, or else that of its release, or ""."""
-    release = deployment.release if deployment.is_linked else None
-    return deployment.image_digest or (release.image_digest if release else "")
+def has_several_commits(identities: Iterable[ReleaseIdentity]) -> bool:
+    """Return whether the known commits among these cannot all be abbreviations of one."""
+    commits = [identity.commit for identity in identities if identity.commit]
+    return not all(is_same_commit(commit, max(commits, key=len)) for commit in commits)
 
 
-def resolve_commit(service_id: UUID, name: ReleaseName) -> str:
+def names_same_commit(service_id: UUID, name: ReleaseName, other: ReleaseName) -> bool:
+    """Return whether both names certainly stand for the same commit of the service."""
+    return is_same_commit(_resolve_commit(service_id, name), _resolve_commit(service_id, other))
+
+
+def _resolve_commit(service_id: UUID, name: ReleaseName) -> str:
     """Return the commit hash that a name stands for, or "" if it is unknown or ambiguous."""
     if name.commit_hash:
         is_ambiguous = bool(list_commit_candidates(service_id, name.commit_hash))  # empty unless several commits match
         return "" if is_ambiguous else name.commit_hash
     resolution = resolve(Deployment.objects.filter(service=service_id), name)
-    commits = {get_commit(match) for match in resolution.matches}
+    commits = {ReleaseIdentity.load(match).commit.lower() for match in resolution.matches}
     return commits.pop() if len(commits) == 1 else ""
 
 
@@ -171,12 +187,8 @@ def list_releases(deployments: Sequence[Deployment]) -> list[Release]:
 
 @dataclass(frozen=True, eq=False)
 class _Candidate:
-    """A deployment with its parsed version."""
-
     deployment: Deployment
-    name: ReleaseName
-    commit: str
-    digest: str
+    identity: ReleaseIdentity
 
 
 def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> list[_Candidate]:
@@ -199,7 +211,7 @@ def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> li
         condition |= Q(image_digest__contains=digest) | Q(release__image_digest__contains=digest)
 
     rows = deployments.filter(condition).select_related("release").order_by("-deployed_at", "-pk")
-    return [_Candidate(row, parse_name(row.version), get_commit(row), get_digest(row)) for row in rows]
+    return [_Candidate(row, ReleaseIdentity.load(row)) for row in rows]
 
 
 def _build_label_filter(name: ReleaseName) -> Q:
@@ -209,25 +221,11 @@ def _build_label_filter(name: ReleaseName) -> Q:
     else:
         common_text = min(list_spellings(name.label), key=len)
     has_label = Q(version__contains=common_text)
-    if _is_commit_hash(name.commit):
+    if is_commit_hash(name.commit):
         # A label such as "latest" may be on every deployment. Skip those with a hash, which are matched by commit.
         has_commit_hash = Q(commit__iregex=f"^[0-9a-f]{{{SHORT_COMMIT_LENGTH},}}$")
         return has_label & ~has_commit_hash
     return has_label
-
-
-def _is_commit_hash(commit: str) -> bool:
-    """Return True for a hash, and False for a placeholder such as "unknown"."""
-    return bool(get_commit_hash(version="", commit=commit))
-
-
-def _has_other_commit(name: ReleaseName, candidate: _Candidate) -> bool:
-    """Return True if both commits are known and differ."""
-    if not name.commit or not candidate.commit:
-        return False
-    if _is_commit_hash(candidate.commit) and not _is_commit_hash(name.commit):
-        return False  # a placeholder such as "unknown" does not rule out a deployment that has a real hash
-    return not is_same_commit(name.commit, candidate.commit)
 
 
 def _select_matches(
@@ -237,39 +235,25 @@ def _select_matches(
     same_version = {
         candidate
         for candidate in candidates
-        if _has_same_version(name, candidate) or _has_reference(name, candidate, environment_id)
+        if (name.has_fixed_label and candidate.identity.has_label(name))
+        or _has_reference(name, candidate, environment_id)
     }
     same_commit: set[_Candidate] = set()
     if not name.is_modified:  # a dirty working tree or a moved tag is not exactly the commit that it names
-        same_commit = {candidate for candidate in candidates if _has_same_commit(name, candidate)}
+        same_commit = {candidate for candidate in candidates if candidate.identity.has_commit_of(name)}
     # One commit can be released under several version numbers. If the name picks one of them, drop the others.
     names_version_of_commit = bool(name.number) and not same_commit.isdisjoint(same_version)
     if names_version_of_commit:
-        same_commit = {build for build in same_commit if not build.name.number or name.has_same_number(build.name)}
+        same_commit = {
+            build
+            for build in same_commit
+            if not build.identity.name.number or name.has_same_number(build.identity.name)
+        }
 
     matches = same_version | same_commit
     if not matches:  # fall back to treating "1.2.0+45" and "1.2.0" as the same version
-        matches = {candidate for candidate in candidates if _differs_only_in_metadata(name, candidate)}
+        matches = {candidate for candidate in candidates if candidate.identity.differs_only_in_metadata(name)}
     return [candidate for candidate in candidates if candidate in matches]
-
-
-def _has_same_version(name: ReleaseName, candidate: _Candidate) -> bool:
-    is_equally_modified = name.is_modified == candidate.name.is_modified
-    return name.has_fixed_label and is_equally_modified and name.has_same_label(candidate.name)
-
-
-def _has_same_commit(name: ReleaseName, candidate: _Candidate) -> bool:
-    """Return True if the release name refers to the candidate deployment's commit."""
-    if candidate.commit:
-        return name.has_commit(candidate.commit)
-    # No commit was recorded, so look for a hash in the candidate's version, such as "build-1a2b3c4".
-    if candidate.name.is_modified:  # a dirty working tree or a moved tag makes that hash unreliable
-        return False
-    hex_tokens = list(candidate.name.hashes)
-    if not name.commit_hash:
-        # The name's own commit is only a guess too, so ignore tokens such as "20260131", which may be a shared date.
-        hex_tokens = [token for token in hex_tokens if not token.isdecimal()]
-    return any(name.has_commit(token) for token in hex_tokens)
 
 
 def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
@@ -284,26 +268,15 @@ def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUI
         return False
 
     # The name is also the deployment's version, so leave the decision to the rules for versions.
-    if name.has_same_label(candidate.name):
+    if name.has_same_label(candidate.identity.name):
         return False
     if not COUNTER_RE.fullmatch(name.label):
         return True
 
     # A plain number such as "v42" is a revision number, which each environment counts separately.
     is_same_environment = environment_id is None or environment_id == deployment.environment_id
-    could_mean_version = bool(COUNTER_RE.fullmatch(candidate.name.label))  # the versions are plain numbers too
+    could_mean_version = bool(COUNTER_RE.fullmatch(candidate.identity.name.label))  # the versions are plain numbers too
     return is_same_environment and not could_mean_version
-
-
-def _differs_only_in_metadata(name: ReleaseName, candidate: _Candidate) -> bool:
-    """Return True if the versions differ only in build metadata, as "1.2.0+45" and "1.2.0" do."""
-    if name.is_modified or candidate.name.is_modified:  # a dirty working tree or a moved tag
-        return False
-    # In "1.2.0+1a2b3c4", the metadata is a commit hash. Digits alone may be a date instead.
-    name_contains_hash = any(not token.isdecimal() for token in name.hashes)
-    # This is called only if no candidate matched by commit, so if both have a commit, they differ.
-    is_different_commit = bool(candidate.commit) and name_contains_hash
-    return name.has_same_number(candidate.name) and not is_different_commit
 
 
 def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None, *, is_commit_known: bool) -> bool:
@@ -311,17 +284,17 @@ def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | 
 
     `is_commit_known` is True if one of the definite matches has a commit.
     """
-    if name.is_modified and _has_same_commit(name, candidate):  # modified: a dirty working tree or a moved tag
+    if name.is_modified and candidate.identity.has_commit_of(name):  # modified: a dirty working tree or a moved tag
         return True
-    if name.has_same_label(candidate.name):  # the same tag or branch
+    if name.has_same_label(candidate.identity.name):  # the same tag or branch
         if name.has_fixed_label:  # such as "v1.2.0", which means the same release everywhere
             return True
         # A reused name such as "main" counts in another environment only if there is no commit to go by.
         is_same_environment = environment_id is None or environment_id == candidate.deployment.environment_id
         return is_same_environment or not name.commit_hash
     # An equal version number is weak evidence, used only if the commits cannot be compared.
-    can_compare_commits = is_commit_known and bool(candidate.commit)
-    return name.has_same_number(candidate.name) and not can_compare_commits
+    can_compare_commits = is_commit_known and bool(candidate.identity.commit)
+    return name.has_same_number(candidate.identity.name) and not can_compare_commits
 
 
 def _extends(release: Release, other: Release) -> bool:

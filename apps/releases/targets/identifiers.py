@@ -9,11 +9,10 @@ from django.db import transaction
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import is_same_version
 from apps.releases.identity import resolving
 from apps.releases.identity.deployment_identity import has_unique_suffix
-from apps.releases.identity.matching import Identity
 from apps.releases.identity.names import ReleaseName, parse_name
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.targets.hosted_releases import can_serve_again
 from apps.releases.tracking.confirmation import list_candidates
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
@@ -68,7 +67,7 @@ def _require_unambiguous(text: str, matches: list[Deployment]) -> None:
     if len(releases) > 1:
         raise resolving.build_ambiguity_error(text, releases, advice="Specify the deployment ID.", field="target")
     # A commit or a digest may match several deployments of one release. A version or a reference must match one.
-    is_reference_or_version = any(text == match.reference or is_same_version(text, match.version) for match in matches)
+    is_reference_or_version = any(text == match.reference or _has_version(match, text) for match in matches)
     if len(matches) > 1 and is_reference_or_version:
         references = ", ".join(match.reference for match in matches[: resolving.MAX_LISTED_CANDIDATES])
         raise InvalidInputError(
@@ -112,10 +111,14 @@ def _list_separate_builds(deployments: list[Deployment], version: str) -> list[D
     return [
         deployment
         for deployment in deployments
-        if is_same_version(version, deployment.version)
-        and Identity.from_deployment(deployment).has_own_reference
+        if _has_version(deployment, version)
+        and ReleaseIdentity.from_deployment(deployment).has_own_reference
         and not has_unique_suffix(deployment)
     ]
+
+
+def _has_version(deployment: Deployment, version: str) -> bool:
+    return ReleaseIdentity.from_deployment(deployment).has_same_version(ReleaseIdentity(version))
 
 
 def _discover(environment: Environment, text: str) -> list[Deployment]:

@@ -19,7 +19,8 @@ from apps.deployments.models import Deployment, Environment
 from apps.releases.identity import deployment_identity, matching
 from apps.releases.identity.deployment_identity import MAX_REGISTRATION_LEAD
 from apps.releases.identity.linking import link_deployment
-from apps.releases.identity.matching import Candidate, Identity
+from apps.releases.identity.matching import Candidate
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.merging import find_survivor, merge_deployments
@@ -92,7 +93,7 @@ def list_candidates(environment: Environment, report: HostReport | None, referen
     recent_ids = confirmed.values("pk")[:MAX_UNLISTED_CANDIDATES]
     recent_or_same_reference = confirmed.filter(Q(pk__in=recent_ids) | Q(reference=reference))
     for row in recent_or_same_reference.exclude(pk__in=listed_ids):
-        identity = Identity.from_deployment(row)
+        identity = ReleaseIdentity.from_deployment(row)
         candidates.append(Candidate(identity, tuple(row.aliases), row.deployed_at, hosted=None, deployment=row))
     return candidates
 
@@ -171,16 +172,17 @@ def _filter_by_image(rows: list[Deployment], hosted: HostedDeployment) -> list[D
     is_revision_with_digest = hosted.immutable_id and hosted.image_digest
     if not is_revision_with_digest:
         return rows
-    with_same_digest = [row for row in rows if row.image_digest == hosted.image_digest]
+    listed = _build_hosted_identity(hosted)
+    with_same_digest = [row for row in rows if listed.has_same_digest(ReleaseIdentity.from_deployment(row))]
     without_digest = [row for row in rows if not row.image_digest]
     return with_same_digest or without_digest
 
 
-def _build_hosted_identity(hosted: HostedDeployment) -> Identity:
+def _build_hosted_identity(hosted: HostedDeployment) -> ReleaseIdentity:
     # Providers set `immutable_id` if their references are reusable revision numbers, which do not identify a version.
     has_only_revision_number = bool(hosted.immutable_id) and not hosted.version
     version = "" if has_only_revision_number else infer_version(hosted.reference, hosted)
-    return Identity(hosted.reference, version, hosted.commit, hosted.image_digest)
+    return ReleaseIdentity(version, hosted.commit, hosted.image_digest, hosted.reference)
 
 
 def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: bool) -> datetime | None:
@@ -198,7 +200,7 @@ def _match_unconfirmed(
     deployment: Deployment, candidates: Sequence[Candidate], *, may_match_by_time: bool
 ) -> Candidate | None:
     """Return the provider's entry for a stored deployment that has not been matched to one yet, or None."""
-    identity = Identity.from_deployment(deployment)
+    identity = ReleaseIdentity.from_deployment(deployment)
     # Compare the reference, image digest, commit and version first.
     match = matching.match_by_evidence(identity, deployment.deployed_at, candidates)
     if match is None and may_match_by_time:
@@ -285,8 +287,7 @@ def _adopt_reference(
 
 def _fill_commit_details(deployment: Deployment, hosted: HostedDeployment) -> None:
     """Complete an abbreviated commit and a missing author or summary, truncated to their columns. Does not save."""
-    if len(hosted.commit) > len(deployment.commit) and hosted.commit.startswith(deployment.commit):
-        deployment.commit = hosted.commit[:64]
+    deployment.commit = ReleaseIdentity.from_deployment(deployment).complete_commit(hosted.commit[:64])
     deployment.author = deployment.author or hosted.author[:200]
     subject_line, _, _ = hosted.message.partition("\n")
     deployment.summary = deployment.summary or subject_line[:300]

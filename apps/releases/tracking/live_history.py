@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from operator import attrgetter
 
-from django.db.models import Min, Q, QuerySet
+from django.db.models import Min, QuerySet
 from django.db.models.functions import Least
 
 from apps.deployments.models import Deployment
+from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 
 
 @dataclass(frozen=True)
@@ -24,23 +25,9 @@ class Activation:
     started_at: datetime
 
 
-def has_same_artefact(deployment: Deployment, other: Deployment) -> bool:
-    """Return True if both run the same build. Image digests decide if both are known, and otherwise releases."""
-    if deployment.image_digest and other.image_digest:
-        return deployment.image_digest == other.image_digest
-    return deployment == other or deployment.has_same_release(other)
-
-
 def get_introduced_at(deployment: Deployment) -> datetime:
     """Return when the deployment's build first reached its environment. A restart or redeployment keeps that time."""
-    # Two deployments have the same build if their image digests match or, if either has none, their releases do.
-    is_same_build = Q(pk=deployment.pk)
-    if deployment.release_id and deployment.image_digest:
-        is_same_build |= Q(release=deployment.release_id, image_digest="")
-    elif deployment.release_id:
-        is_same_build |= Q(release=deployment.release_id)
-    if deployment.image_digest:
-        is_same_build |= Q(image_digest=deployment.image_digest)
+    is_same_build = ReleaseIdentity.from_deployment(deployment).build_same_build_filter()
     same_build_deployments = _filter_served(deployment).filter(is_same_build)
     # `deployed_at` can be later than `served_at` if the deployment was registered late, so take the earlier one.
     earliest = Min(Least("deployed_at", "served_at"))
@@ -64,7 +51,7 @@ def find_restored_deployment(deployment: Deployment, live: Deployment) -> Deploy
     """If replacing `live` with `deployment` is a rollback, return the earlier deployment being restored, else None."""
     was_live_before = deployment.served_at is not None
     is_older_and_was_live = was_live_before and deployment.deployed_at < live.deployed_at
-    if is_older_and_was_live and has_same_artefact(deployment, live):
+    if is_older_and_was_live and has_same_build(deployment, live):
         return deployment  # the build is the same, so this is a configuration-only rollback
 
     # A deployment that has never been live stands for the earlier one with the same build or code, if there is one.
@@ -77,16 +64,11 @@ def find_restored_deployment(deployment: Deployment, live: Deployment) -> Deploy
 
 def find_original(deployment: Deployment) -> Deployment | None:
     """Return the latest other deployment that was live with the same build or, failing that, the same code."""
-    matches_nothing = Q(pk=None)
-    is_same_code = Q(release=deployment.release_id) if deployment.release_id else matches_nothing
-    if deployment.image_digest:
-        is_same_code |= Q(image_digest=deployment.image_digest)
-    if deployment.commit:
-        is_same_code |= Q(commit=deployment.commit)
+    is_same_code = ReleaseIdentity.from_deployment(deployment).build_same_code_filter()
     served = _filter_served(deployment).filter(is_same_code).exclude(pk=deployment.pk)
     candidates = list(served.order_by("-deployed_at"))
     for candidate in candidates:
-        if has_same_artefact(candidate, deployment):
+        if has_same_build(candidate, deployment):
             return candidate
     return candidates[0] if candidates else None
 
@@ -101,7 +83,7 @@ def list_reverted_deployments(replaced: Deployment, target: Deployment) -> list[
     reverted: list[Deployment] = []
     deployment = predecessors.get(replaced)  # `replaced` is absent if it has not gone live since then
     while deployment and get_introduced_at(deployment) > target_introduced_at:
-        if not has_same_artefact(deployment, target):
+        if not has_same_build(deployment, target):
             reverted.append(deployment)
         deployment = predecessors[deployment]
     return reverted
@@ -137,7 +119,7 @@ def _map_predecessors(activations: list[Activation]) -> dict[Deployment, Deploym
         deployment = activation.deployment
         if deployment not in predecessors:
             seen_newest_first = reversed(predecessors.keys())
-            same_builds = (earlier for earlier in seen_newest_first if has_same_artefact(earlier, deployment))
+            same_builds = (earlier for earlier in seen_newest_first if has_same_build(earlier, deployment))
             latest_same_build = next(same_builds, None)
             predecessors[deployment] = latest_same_build or previously_live
         previously_live = deployment

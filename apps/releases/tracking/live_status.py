@@ -17,7 +17,7 @@ from apps.deployments.live_sources import (
     get_poll_delay,
 )
 from apps.deployments.models import Deployment, Environment
-from apps.releases.tracking.live_sync import matches_version
+from apps.releases.identity.resolving import is_reported_version
 
 MAX_CURRENT_AGE = timedelta(seconds=30)  # an older observation is shown as stale
 MAX_URL_REPORT_AGE = timedelta(minutes=1)  # an older report from the public URL no longer contradicts the live release
@@ -117,6 +117,6 @@ def _describe_url_mismatch(environment: Environment, now: datetime) -> str:
     if environment.live_since and is_recent(environment.live_since, now, PROPAGATION_DELAY):
         return ""  # the release has only just gone live, so the URL may still be catching up
     live = environment.live
-    if live and not matches_version(live, url_report["version"]):
+    if live and not is_reported_version(live, url_report["version"]):
         return f"The public URL is serving {url_report['version']} instead of {live.version}."
     return ""

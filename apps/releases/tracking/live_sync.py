@@ -12,7 +12,6 @@ from typing import Any
 from uuid import UUID
 
 from django.db import connection, transaction
-from django.db.models import Q
 from django.utils import timezone
 
 from apps.core.clock import is_recent
@@ -27,7 +26,8 @@ from apps.deployments.live_sources import (
 )
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import SHORT_COMMIT_LENGTH, is_same_version, list_spellings
+from apps.releases.identity.release_identity import has_same_code
+from apps.releases.identity.resolving import find_deployments, is_reported_version
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
 from apps.releases.tracking.host import UNFIT_KEY, HostReport, get_hosting_connection, is_unfit
@@ -126,7 +126,7 @@ def _find_unfinished_switch(
         return Rollout(serving=None, desired=release)
 
     # If the provider's switch did not finish, the old release may still be serving, so require other evidence.
-    is_confirmed_by_url = matches_version(release, environment.url_report.get("version", ""))
+    is_confirmed_by_url = is_reported_version(release, environment.url_report.get("version", ""))
     is_confirmed_by_run = related_run.is_target and related_run.is_switch_done
     is_confirmed_elsewhere = is_confirmed_by_run or is_confirmed_by_url
     if reported_live.is_unconfirmed and not is_confirmed_elsewhere:
@@ -340,7 +340,7 @@ def apply_url_report(environment: Environment, version: str, observed_at: dateti
 def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
     """Return True if the public URL reports the same version as last time, and that cannot change the live release."""
     live = environment.live
-    matches_live = live is not None and matches_version(live, version)
+    matches_live = live is not None and is_reported_version(live, version)
     if environment.url_report.get("version") != version:
         return False
     is_already_applied = matches_live and environment.live_source == SOURCE_PUBLIC_URL
@@ -392,24 +392,13 @@ def _store_url_report(environment: Environment, version: str, observed_at: datet
 
 
 def _resolve_reported_version(environment: Environment, version: str, observed_at: datetime) -> Deployment | None:
-    """Return the deployment with this version, reference or commit, creating it if needed, or None if several match."""
-    version_filter = Q(version=version) | Q(reference=version)
-    if len(version) >= SHORT_COMMIT_LENGTH:
-        version_filter |= Q(commit__startswith=version)
-    matches = list(environment.deployments.filter(version_filter)[:2])  # two are enough to detect ambiguity
-    if not matches:
-        matches = list(environment.deployments.filter(version__in=list_spellings(version))[:2])
+    """Return the deployment that the version names, creating it if needed, or None if it may mean different code."""
+    matches = find_deployments(environment.deployments.all(), version)
     if not matches:
         return get_or_create_release(environment, reference=version, hosted=None, observed_at=observed_at)
-    return matches[0] if len(matches) == 1 else None
-
-
-def matches_version(deployment: Deployment, reported_version: str) -> bool:
-    """Return True if a string reported by a public URL is this deployment's reference, version or commit."""
-    is_commit = len(reported_version) >= SHORT_COMMIT_LENGTH and deployment.commit.startswith(reported_version)
-    return (
-        is_commit or reported_version in deployment.references or is_same_version(reported_version, deployment.version)
-    )
+    if not all(has_same_code(match, matches[0]) for match in matches):
+        return None
+    return environment.live if environment.live in matches else matches[0]
 
 
 def has_fresh_host_report(environment: Environment) -> bool:

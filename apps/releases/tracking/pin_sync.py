@@ -7,6 +7,7 @@ from django.db.models import QuerySet
 from apps.deployments import events
 from apps.deployments.event_names import get_deployment_names, get_environment_names
 from apps.deployments.models import Deployment, Environment, Pin
+from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_release import get_active_pin
@@ -108,7 +109,7 @@ def _update_provider_block(environment: Environment, pin: Pin, *, is_blocking: b
 def _is_redeployment_of_pinned(pin: Pin, deployment: Deployment) -> bool:
     """Return True for a restart or a configuration change, which releases no other version."""
     is_new = deployment != pin.deployment and deployment.created_at > pin.since
-    return is_new and live_history.has_same_artefact(deployment, pin.deployment)
+    return is_new and has_same_build(deployment, pin.deployment)
 
 
 def _has_bypassed_block(pin: Pin, deployment: Deployment, report: HostReport) -> bool:

@@ -23,8 +23,8 @@ from apps.deployments.versions import list_spellings
 from apps.releases.identity import matching
 from apps.releases.identity.deployment_identity import build_unique_reference, free_reference_if_gone
 from apps.releases.identity.linking import link_deployment
-from apps.releases.identity.matching import Identity
 from apps.releases.identity.names import parse_name
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking import registration_rules
 from apps.releases.tracking.confirmation import confirm_deployments, list_candidates
 from apps.releases.tracking.discovery import get_or_create_listed
@@ -37,6 +37,7 @@ from apps.releases.verification.reverification import verify_redeployment
 from apps.timeline.audit_log import record_event
 
 HOST_TIMEOUT_SECONDS = 5.0
+MAX_UNREGISTERED_CANDIDATES = 20
 
 
 def poll_and_register(environment: Environment, *, by: Actor, **fields: Any) -> Deployment:
@@ -172,7 +173,7 @@ def _find_deployment(
             return earlier
         match = matching.match_by_time(identity, deployed_at, candidates)
     if match is None:
-        return _find_retried_live_deployment(environment, identity)
+        return _find_seen_at_url(environment, identity) or _find_retried_live_deployment(environment, identity)
 
     if match.deployment:
         return match.deployment
@@ -181,18 +182,28 @@ def _find_deployment(
     return None
 
 
-def _find_retried_live_deployment(environment: Environment, identity: Identity) -> Deployment | None:
+def _find_seen_at_url(environment: Environment, identity: ReleaseIdentity) -> Deployment | None:
+    """Return the unregistered deployment that the version endpoint reported under another name, such as its commit."""
+    unregistered = environment.deployments.filter(discovered=True, confirmed=None).order_by("-deployed_at")
+    for deployment in unregistered[:MAX_UNREGISTERED_CANDIDATES]:
+        name = parse_name(deployment.version)
+        if identity.matches_name(name) or identity.differs_only_in_metadata(name):
+            return deployment
+    return None
+
+
+def _find_retried_live_deployment(environment: Environment, identity: ReleaseIdentity) -> Deployment | None:
     """Return the live deployment if the new registration is only a CI retry of it, such as of "main"."""
     live = environment.live
     if live is None or live.discovered:  # found by polling, so there is no earlier registration to retry
         return None
     if identity.reference:  # it names a specific deployment at the provider
         return None
-    return live if identity.is_repeat_of(Identity.from_deployment(live)) else None
+    return live if identity.is_repeat_of(ReleaseIdentity.from_deployment(live)) else None
 
 
 def _find_earlier_registration(
-    environment: Environment, identity: Identity, report: HostReport | None
+    environment: Environment, identity: ReleaseIdentity, report: HostReport | None
 ) -> Deployment | None:
     """Return the stored deployment that an earlier registration of the same `identity` created, or None.
 
@@ -205,7 +216,7 @@ def _find_earlier_registration(
     else:
         matches = list(deployments.filter(version__in=list_spellings(identity.version)).exclude(confirmed=True))
     for deployment in matches:
-        if not deployment.confirmed and identity.is_repeat_of(Identity.from_deployment(deployment)):
+        if not deployment.confirmed and identity.is_repeat_of(ReleaseIdentity.from_deployment(deployment)):
             return deployment
 
     reference_owner = next((deployment for deployment in matches if deployment.reference == identity.reference), None)
@@ -217,7 +228,7 @@ def _find_earlier_registration(
 
 
 def _reuse_reference_owner(
-    environment: Environment, owner: Deployment, identity: Identity, report: HostReport | None
+    environment: Environment, owner: Deployment, identity: ReleaseIdentity, report: HostReport | None
 ) -> Deployment | None:
     """Return `owner`, the stored deployment with the same provider ID, or None if the ID alone is not enough to match.
 
@@ -372,7 +383,7 @@ def _can_imply_rollback(environment: Environment, deployment: Deployment, regist
     identity = registration.identity
     has_fixed_name = parse_name(identity.version).has_fixed_label or identity.has_own_reference
     is_identified = bool(has_fixed_name or identity.commit_hash or identity.image_digest)
-    return is_identified and identity.is_repeat_of(Identity.from_deployment(deployment))
+    return is_identified and identity.is_repeat_of(ReleaseIdentity.from_deployment(deployment))
 
 
 def _build_duplicate_error(environment: Environment, reference: str) -> ApplicationError:

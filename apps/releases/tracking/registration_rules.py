@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.validation import StoredMigration
 from apps.deployments.verification import VerificationState
-from apps.deployments.versions import is_same_version
-from apps.releases.identity.matching import MAX_REGISTRATION_GAP, Identity
+from apps.releases.identity.matching import MAX_REGISTRATION_GAP
+from apps.releases.identity.release_identity import ReleaseIdentity
 
 MAX_RETRY_DELAY = timedelta(minutes=1)  # without `deployed_at`, a later repeat counts as another deployment
 DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "losses", "playbook")
@@ -38,18 +38,19 @@ class Registration:
     playbook: str
 
     @property
-    def identity(self) -> Identity:
-        return Identity(self.reference, self.version, self.commit, self.image_digest)
+    def identity(self) -> ReleaseIdentity:
+        return ReleaseIdentity(self.version, self.commit, self.image_digest, self.reference)
 
 
 def is_same_release(deployment: Deployment, registration: Registration) -> bool:
     """Return True if the registration describes the release that its matched deployment has."""
     if deployment.discovered:  # known only from polling, so there is no earlier registration to contradict
         return True
-    if registration.identity.is_repeat_of(Identity.from_deployment(deployment)):
+    stored = ReleaseIdentity.from_deployment(deployment)
+    if registration.identity.is_repeat_of(stored):
         return True
     # For a deployment that the provider lists, the version is enough: its commit may differ from the one CI reports.
-    return bool(deployment.confirmed) and is_same_version(registration.version, deployment.version)
+    return bool(deployment.confirmed) and registration.identity.has_same_version(stored)
 
 
 def get_updates(deployment: Deployment, registration: Registration) -> dict[str, object]:
@@ -70,9 +71,7 @@ def get_updates(deployment: Deployment, registration: Registration) -> dict[str,
     if is_first_registration and not deployment.confirmed:
         # It was detected at the public URL and never listed by the provider, so the stored time is only a guess.
         values["deployed_at"] = registration.deployed_at
-    completes_stored_commit = registration.commit.startswith(deployment.commit)  # which may be empty or abbreviated
-    if completes_stored_commit:
-        values["commit"] = registration.commit
+    values["commit"] = ReleaseIdentity.from_deployment(deployment).complete_commit(registration.commit)
     values["image_digest"] = deployment.image_digest or registration.image_digest
 
     if registration.migrations_reported and not deployment.has_migration_report:

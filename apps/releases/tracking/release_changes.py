@@ -12,6 +12,7 @@ from apps.deployments import events
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION
 from apps.deployments.models import Deployment, Environment
+from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
 from apps.releases.tracking.live_release import (
     Run,
@@ -167,7 +168,7 @@ def _is_later_release(desired: Deployment, live: Deployment) -> bool:
     """Return True if `desired`, which is still rolling out, is a later release than `live`."""
     if desired.deployed_at == live.deployed_at:
         # Kubernetes dates revisions to the second. In a tie, a different build that is rolling out counts as later.
-        return not live_history.has_same_artefact(desired, live)
+        return not has_same_build(desired, live)
     return live_history.is_ahead_of(desired, live)
 
 
@@ -277,7 +278,7 @@ def _clear_marks_up_to(deployment: Deployment) -> None:
 
 def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_first_report: bool) -> bool:
     """Return True if `deployment` is the same version and build as `previous`, so no new release went live."""
-    if previous.version != deployment.version or not live_history.has_same_artefact(previous, deployment):
+    if previous.version != deployment.version or not has_same_build(previous, deployment):
         return False
     if is_first_report:  # the provider's first report repeats what CI or the public URL has already reported
         return True

@@ -21,8 +21,8 @@ from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservatio
 from apps.health.series import count_errors, group_by_series
 from apps.health.source_changes import find_last_change
 from apps.health.statistics import compute_known_median
+from apps.releases.identity.resolving import is_reported_version
 from apps.releases.targets.eligibility import get_eligibility
-from apps.releases.tracking.serving import matches_deployment
 
 PROBE_HISTORY = timedelta(hours=1)
 MAX_OBSERVATION_AGE = timedelta(days=30)
@@ -184,11 +184,10 @@ class _SampleLoader:
 def _load_round_samples(period: LivePeriod, until: datetime) -> list[VerificationSample]:
     """Return the period's last synthetic checks before `until`, except those that another version answered."""
     measured = rounds.filter_measured(max(period.started_at, until - PROBE_HISTORY), until)
-    return rounds.to_samples(
-        probe_round
-        for probe_round in measured.filter(environment=period.environment_id).order_by("at")
-        if not probe_round.version or matches_deployment(probe_round.version, period.deployment)
-    )
+    probe_rounds = list(measured.filter(environment=period.environment_id).order_by("at"))
+    versions = {probe_round.version for probe_round in probe_rounds}
+    own_versions = {version for version in versions if not version or is_reported_version(period.deployment, version)}
+    return rounds.to_samples(probe_round for probe_round in probe_rounds if probe_round.version in own_versions)
 
 
 def _get_replacement_start(period: LivePeriod) -> datetime:

@@ -22,7 +22,7 @@ from apps.health.probing import PathResult, PathTotals, probe_paths, total_by_pa
 from apps.health.responses import Responder
 from apps.health.window import MINUTE, Window
 from apps.providers.runners.probe_route import ProbeRoute
-from apps.releases.tracking.serving import matches_deployment
+from apps.releases.identity.resolving import is_reported_version
 
 MAX_SAMPLE_SECONDS = 2.0  # no further round starts after this, so a slow service gets fewer requests
 PRIOR_MINUTES = (2, 15)  # the traffic just before a window, and whether it was sustained
@@ -44,7 +44,7 @@ def sample_public_url(
     for _ in range(0, target_count, paths.count(paths[0])):
         round_results = probe_paths(environment, route, paths)
         version = _read_served_version(environment, route, round_results)
-        if version and not matches_deployment(version, deployment):
+        if version and not is_reported_version(deployment, version):
             # The earlier rounds may have measured that version too.
             detail = f"It served {version}, not {deployment}."[:MAX_DETAIL_LENGTH]
             totals = [

@@ -9,7 +9,8 @@ from django.utils import timezone
 
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Deployment
-from apps.rollbacks.commits.queue import MAX_PROPOSAL_AGE, get_repository_links, get_sha, is_same_commit
+from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.rollbacks.commits.queue import MAX_PROPOSAL_AGE, get_repository_links, get_sha
 from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import ComparisonStatus
@@ -90,7 +91,7 @@ def find_code_changes(live: Deployment, target: Deployment, *, is_queued: bool =
         return CodeChanges(
             live, target, ComparisonStatus.UNKNOWN_COMMIT, error=f"No commit SHA is recorded for {versions}."
         )
-    if is_same_commit(live_sha, target_sha):
+    if ReleaseIdentity(commit=live_sha).has_recorded_commit(target_sha):
         return CodeChanges(live, target, ComparisonStatus.SAME_COMMIT)
 
     comparison = Comparison.objects.filter(

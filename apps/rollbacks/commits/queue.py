@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -14,6 +13,7 @@ from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.registry import list_providers
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.targets.availability import IS_UNAVAILABLE
 from apps.releases.targets.eligibility import filter_default_targets
 from apps.rollbacks.models import Comparison, Rollback
@@ -23,18 +23,11 @@ from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
 
 MAX_PROPOSAL_AGE = timedelta(days=1)  # nothing is queued for older runs and incidents
 FAILED_STATUSES = (ComparisonStatus.FAILED, ComparisonStatus.UNKNOWN_COMMIT)
-SHA_RE = re.compile(r"[0-9a-f]{7,64}")
 
 
 def get_sha(deployment: Deployment) -> str:
     """Return the deployment's commit SHA in lower case, or "" if it has none. A branch or tag name can move."""
-    sha = deployment.commit.lower()
-    return sha if SHA_RE.fullmatch(sha) else ""
-
-
-def is_same_commit(sha: str, other_sha: str) -> bool:
-    """Return True if two SHAs, either of which may be abbreviated, name the same commit."""
-    return sha.startswith(other_sha) or other_sha.startswith(sha)
+    return ReleaseIdentity(commit=deployment.commit).commit_hash
 
 
 def get_repository_links() -> QuerySet[EnvironmentConnection]:
@@ -50,7 +43,7 @@ def request_comparison(live: Deployment, target: Deployment, *, retry_before: da
     """
     live_sha = get_sha(live)
     target_sha = get_sha(target)
-    if not live_sha or not target_sha or is_same_commit(live_sha, target_sha):
+    if not live_sha or not target_sha or ReleaseIdentity(commit=live_sha).has_recorded_commit(target_sha):
         return
     key = {"service_id": target.service_id, "live_commit": live_sha, "target_commit": target_sha}
     schedule = {"environment_id": target.environment_id, "requested_at": Now(), "next_attempt_at": Now()}

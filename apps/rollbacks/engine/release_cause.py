@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.releases.tracking.live_history import has_same_artefact
+from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking.release_changes import ReleaseCause
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
@@ -84,9 +84,9 @@ def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, de
         return False  # something else has since replaced the target, so the run cannot explain later changes
     if deployment == target:
         return True
-    if run.previous and has_same_artefact(run.previous, target):  # `previous` was live before the run
+    if run.previous and has_same_build(run.previous, target):  # `previous` was live before the run
         return False  # the run changes only configuration, so a matching artefact could belong to either release
-    return deployment.created_at >= acted_at and has_same_artefact(deployment, target)
+    return deployment.created_at >= acted_at and has_same_build(deployment, target)
 
 
 def _find_run_with_pending_rollout(environment: Environment, deployment: Deployment) -> Rollback | None:

@@ -7,6 +7,7 @@ from datetime import timedelta
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.rollbacks import causes, events
 from apps.rollbacks.engine import run_end, served_release
 from apps.rollbacks.engine.verifier import POLL_SECONDS, merge_verifications, verify_at_public_url
@@ -123,8 +124,8 @@ def _find_restored_release(run: Rollback, planned_step: PlannedStep, call: Actio
     if run.previous and run.previous.reference in RestorePoint.load(call.parameters).split:
         return run.previous
     # Try the image digest first, because deployments of different images can share one provider reference.
-    digest = call.parameters.get("image_digest")
-    if digest and run.previous and run.previous.image_digest == digest:
+    restored = ReleaseIdentity(image_digest=str(call.parameters.get("image_digest") or ""))
+    if run.previous and restored.has_same_digest(ReleaseIdentity.from_deployment(run.previous)):
         return run.previous
     reference = str(call.parameters.get("deployment", ""))
     return run.environment.deployments.filter(reference=reference).first()

@@ -27,7 +27,7 @@ from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.releases.identity.resolving import get_commit
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking import host_polling
 from apps.rollbacks import permissions, proposals
 from apps.rollbacks.groups import coordinator
@@ -213,7 +213,7 @@ def _find_rolled_back_release_ids(drafts: Sequence[MemberDraft]) -> set[UUID]:
             is_removed = Q(is_between | Q(pk=current.pk), environment=target.environment_id)
             # A release or commit that the target shares remains live, so it does not count as removed.
             removed_release_filter |= is_removed & ~Q(release=target.release_id)
-            removed_commit_filter |= is_removed & ~Q(release__commit=get_commit(target))
+            removed_commit_filter |= is_removed & ~Q(release__commit=ReleaseIdentity.load(target).commit_hash)
     rolled_back = Deployment.objects.filter(removed_release_filter).exclude(release=None)
     release_ids = set(rolled_back.values_list("release", flat=True))
 

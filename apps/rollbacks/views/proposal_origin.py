@@ -21,6 +21,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import build_environment_picker
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.rollbacks.declaration import AlertLookup, SourceAlert
 from apps.rollbacks.groups.proposals import MAX_MEMBERS
 from apps.rollbacks.views.proposal_form import SelectionForm
@@ -82,11 +83,7 @@ def choose_environment(request: Request, alert: SourceAlert | None) -> HttpRespo
 
 def list_running(deployment: Deployment, person: Person) -> list[Environment]:
     """Return the environments that run the deployment's code and that the person may roll back, production first."""
-    has_same_code = Q(pk=deployment.pk)
-    if release := deployment.release:
-        has_same_code |= Q(release=release)
-        if release.commit:  # each environment may have its own build of a commit
-            has_same_code |= Q(release__commit=release.commit)
+    has_same_code = ReleaseIdentity.load(deployment).build_same_code_filter()
     deployments = Deployment.objects.filter(has_same_code, service=deployment.service_id)
     is_serving_or_rolling_out = Q(live__in=deployments) | Q(desired__in=deployments)
     environments = _get_environments(person).filter(is_serving_or_rolling_out)

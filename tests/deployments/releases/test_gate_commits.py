@@ -8,12 +8,13 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
+from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
 from tests.deployments.conftest import make_api_client
-from tests.deployments.factories import DeploymentFactory
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.redeploy import cast_vote, request_redeploy
 
 __all__ = ["run_cli"]
@@ -124,3 +125,15 @@ def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     # The job's commit is added only if its branch is the version being checked.
     monkeypatch.setenv(ref_variable, "other-branch")
     assert run_cli(ada, "gate", "main")[0] == 0
+
+
+@pytest.mark.parametrize("name", [BAD, BAD[:7], BAD[:12].upper(), f"sha-{BAD[:8]}"])
+@pytest.mark.parametrize("commits", [("", ""), ("d4" * 20, "e5" * 20), ("d4" * 20, "d4" * 20), ("unknown", "unknown")])
+def test_version_that_is_a_hash_is_blocked_under_every_abbreviation(production, commits, name):
+    """The recorded commit may be a merge commit, or that of a separate deployment repository."""
+    staging = EnvironmentFactory(service=production.service, name="staging", kind="staging")
+    roll_back(production, target=(GOOD, commits[0]), bad=(BAD, commits[1]))
+    for environment in (production, staging) if commits[0] != commits[1] else (production,):
+        assert "was rolled back" in " ".join(evaluate_gate(production.service, environment, name).reasons)
+        assert evaluate_gate(production.service, environment, GOOD[:7]).passes
+    assert name in " ".join(evaluate_gate(production.service, production, name).reasons[1:])
