@@ -15,6 +15,8 @@ from apps.databases.models import SchemaComparison, SchemaSnapshot
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, InvalidSnapshotError
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
+from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
+from rollback_portal.sdk.shared.catalogue.repairs import add_repairs
 
 GRACE_PERIOD = timedelta(hours=1)  # another worker may be about to refer to a snapshot that it has just stored
 UNREADABLE_SNAPSHOT = SchemaChange(
@@ -54,7 +56,9 @@ def store_comparisons(earlier_ids: Iterable[UUID], present_id: UUID, present: Ca
 def parse_change(record: Mapping[str, Any]) -> SchemaChange:
     """Parse an entry of `SchemaComparison.changes`."""
     severity = Severity(record["severity"])
-    return SchemaChange(record["key"], record["code"], severity, record["message"], tuple(record["affected_keys"]))
+    repair = ColumnRepair(**record["repair"]) if record.get("repair") else None
+    affected_keys = tuple(record["affected_keys"])
+    return SchemaChange(record["key"], record["code"], severity, record["message"], affected_keys, repair)
 
 
 def delete_unused(organisation_id: UUID) -> None:
@@ -74,4 +78,5 @@ def _compare(earlier: SchemaSnapshot, present: CatalogueSnapshot) -> list[Schema
         catalogue = CatalogueSnapshot.from_json(zlib.decompress(earlier.content))
     except InvalidSnapshotError:  # stored by another version
         return [UNREADABLE_SNAPSHOT]
-    return [change for change in compare_catalogues(catalogue, present) if change.severity != Severity.COMPATIBLE]
+    changes = [change for change in compare_catalogues(catalogue, present) if change.severity != Severity.COMPATIBLE]
+    return add_repairs(changes, catalogue, present)

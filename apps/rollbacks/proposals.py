@@ -82,6 +82,7 @@ def prepare(
     automatic: bool = False,
     is_unattended_drill: bool = False,
     runs_custom_reads: bool = True,
+    repair_schema: bool = False,
     reason: str = "",
 ) -> PreparedProposal:
     """Build the plan for a proposal. Calls providers (read-only), so it must run outside a transaction.
@@ -101,6 +102,7 @@ def prepare(
         automatic=automatic,
         is_unattended_drill=is_unattended_drill,
         runs_custom_reads=runs_custom_reads,
+        repair_schema=repair_schema,
     )
     draft = require_approvable(proposal_input, build_plan(proposal_input))
     return PreparedProposal(proposal_input, draft)
@@ -274,8 +276,9 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
         revision=proposal_input.revision,
         inputs=dict(proposal_input.inputs),
     )
-    if duplicate := duplicates.first():
-        return duplicate
+    for duplicate in duplicates:
+        if load_plan(duplicate).get("repair_schema", False) == proposal_input.repair_schema:
+            return duplicate
     return propose(proposal_input, draft, review_first=True)
 
 
@@ -344,6 +347,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
             f"{bad_target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state
         )
     environment = host_polling.poll_now(rollback.environment)  # refreshes which release is live
+    plan = load_plan(rollback)
     return prepare(
         rollback.incident,
         by=by,
@@ -351,7 +355,8 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         target=rollback.target,
         inputs=rollback.inputs,
         environment=environment,
-        reason=load_plan(rollback).get("chosen_because", ""),
+        reason=plan.get("chosen_because", ""),
+        repair_schema=plan.get("repair_schema", False),
         rollback_id=None if approval_expired else rollback.pk,
     )
 

@@ -261,6 +261,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser) ->
         default=[],
         help="one stage of a coordinated rollback; its environments run in parallel (repeat for each stage, in order)",
     )
+    propose.add_argument("--repair-schema", action="store_true", help="add the SQL that lets the target insert rows")
     propose.add_argument("--reason", help="reason for a target that was rolled back, is known bad or lacks an image")
     approve.add_argument(
         "rollback",

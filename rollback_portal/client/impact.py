@@ -4,19 +4,40 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from rollback_portal.client.resources import CodeChanges, DependentService, Rollback
+from rollback_portal.client.resources import CodeChanges, DependentService, Rollback, SchemaRepair
 from rollback_portal.client.terminal import sanitise
 
 MAX_LISTED_CHANGES = 10  # per direction
 
 
 def iter_impact_lines(rollback: Rollback) -> Iterator[str]:
-    """Yield the lines for a rollback's code changes and dependent services. Older portals report neither."""
+    """Yield the lines for a rollback's code changes, dependent services and schema repair, if it reports them."""
     if code_changes := rollback.get("code_changes"):
         yield from map(sanitise, _iter_code_change_lines(code_changes))
     if dependents := rollback.get("dependent_services"):
         dependent_names = ", ".join(_format_dependent(dependent) for dependent in dependents)
         yield sanitise(f"Dependent services: {dependent_names}")
+    if repair := _get_repair(rollback):
+        yield from map(sanitise, repair["obstacles"])
+        if repair["sql"]:
+            usage = "Not in this plan. Run it manually or, if SQL scripts are enabled, propose with --repair-schema"
+            heading = f"Step {repair['step']} runs it" if repair["step"] else usage
+            yield sanitise(f"Schema repair: {repair['summary']}\n{heading}:\n{repair['sql']}")
+
+
+def iter_repair_undo_lines(rollback: Rollback) -> Iterator[str]:
+    """Yield where to find the undo SQL, if the run has applied a schema repair."""
+    repair = _get_repair(rollback)
+    if repair and any(
+        step["position"] == repair["step"] and step["state"] == "succeeded" for step in rollback["steps"]
+    ):
+        yield "!   The database schema was repaired. Before you deploy the fix, read how to undo that:"
+        yield f"{rollback['html_url']}#schema"
+
+
+def _get_repair(rollback: Rollback) -> SchemaRepair | None:
+    verdict = rollback.get("schema")
+    return verdict.get("repair") if verdict else None
 
 
 def iter_plan_lines(rollback: Rollback) -> Iterator[str]:

@@ -153,6 +153,17 @@ class Membership(TypedDict):
 
 
 @final
+class SchemaRepair(TypedDict):
+    summary: str
+    sql: str
+    obstacles: list[str]
+    step: int | None
+
+
+class SchemaVerdict(TypedDict):
+    repair: NotRequired[SchemaRepair]
+
+
 class Rollback(Approvable):
     reference: str
     kind: str
@@ -167,6 +178,7 @@ class Rollback(Approvable):
     findings: NotRequired[list[Finding]]
     next_actions: NotRequired[list[NextAction]]
     group: NotRequired[Membership | None]
+    schema: NotRequired[SchemaVerdict | None]
     code_changes: NotRequired[CodeChanges | None]
     dependent_services: NotRequired[list[DependentService]]
     failure_summary: NotRequired[FailureSummary | None]

@@ -60,6 +60,8 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     """
     incident = lookup.resolve_incident(portal, args.incident)
     inputs = _parse_inputs(args.input)
+    if args.stage and args.repair_schema:
+        raise UsageError("--repair-schema cannot be combined with --stage. Run the SQL manually.")
     if args.stage:
         stages = groups.build_stages(args, inputs)
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages})
@@ -76,6 +78,7 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         "target": args.target,
         "reason": args.reason,
         "inputs": inputs,
+        **({"repair_schema": True} if args.repair_schema else {}),  # older portals reject the field
     }
     path = f"/incidents/{incident['id']}/rollbacks"
     try:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from rollback_portal.client import groups, lookup
 from rollback_portal.client.api_client import MOVED_STATUS, PortalClient, RejectedError, UnavailableError
-from rollback_portal.client.impact import iter_next_action_lines
+from rollback_portal.client.impact import iter_next_action_lines, iter_repair_undo_lines
 from rollback_portal.client.resources import Event, FailureSummary, Incident, Rollback, RollbackGroup
 from rollback_portal.client.rollbacks import format_status, format_title
 from rollback_portal.client.terminal import fit_to_width, format_time, sanitise
@@ -141,6 +141,8 @@ def run_lines(run: Rollback) -> list[str]:
         lines += [run["reason"], run["html_url"]]
     elif run["state"] == "succeeded":
         lines += iter_next_action_lines(run)
+    if run["state"] in FINAL_STATES:
+        lines += iter_repair_undo_lines(run)
     return lines
 
 

@@ -17,6 +17,8 @@ from apps.databases import reading
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.releases.tracking.host_polling import poll_now
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -134,6 +136,23 @@ def unconnected_shop(transactional_db):
 def shop(unconnected_shop, postgres):
     postgres.connect(unconnected_shop.environment)
     return unconnected_shop
+
+
+@pytest.fixture
+def release_with(scenario, postgres):
+    """Return a function that migrates the database and releases the successor of v2.31.0."""
+
+    def release(sql, role="data"):
+        postgres.connect(scenario.environment, role)
+        reading.read_due()
+        postgres.migrate(sql)
+        scenario.outside.run_action("vercel", "push", project="prj_portal", version="v2.32.0")
+        scenario.outside.advance(300)
+        assert poll_now(scenario.environment).live != scenario.bad
+        reading.read_due()
+        scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
+
+    return release
 
 
 @pytest.fixture

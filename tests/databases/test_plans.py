@@ -1,11 +1,7 @@
 """Plans and their pages name the changes in the catalogue, from stored results alone."""
 
-import pytest
-
 from apps.databases import exemptions, reading
 from apps.databases.models import ExemptionKind
-from apps.incidents.models import Incident
-from apps.releases.tracking.host_polling import poll_now
 from apps.rollbacks import proposals
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.plan_types import load_plan
@@ -18,23 +14,6 @@ from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 __all__ = ["scenario"]
 
 LOSS = "v2.31.0 may fail against the current database, which has changes to orders.currency"
-
-
-@pytest.fixture
-def release_with(scenario, postgres):
-    """Return a function that migrates the database and releases the successor of v2.31.0."""
-
-    def release(sql):
-        postgres.connect(scenario.environment)
-        reading.read_due()
-        postgres.migrate(sql)
-        scenario.outside.run_action("vercel", "push", project="prj_portal", version="v2.32.0")
-        scenario.outside.advance(300)
-        assert poll_now(scenario.environment).live != scenario.bad
-        reading.read_due()
-        scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
-
-    return release
 
 
 def propose(scenario):

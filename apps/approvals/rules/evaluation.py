@@ -206,9 +206,12 @@ def evaluate_situation(
 
 
 def evaluate_automatic_action(
-    environment: EnvironmentLike, situation: Situation, subject_policy: SubjectPolicy
+    environment: EnvironmentLike,
+    situation: Situation,
+    subject_policy: SubjectPolicy,
+    minimum_name: str = AUTOMATIC_ROLLBACK_POLICY_NAME,
 ) -> PolicyDecision:
-    """Return who must approve an automatic action in the environment. At least one approver is always required."""
+    """Return who must approve an action that the portal generated. If no rule requires an approver, a minimum does."""
     policy_decision = evaluate_situation(environment.organisation_id, situation, subject_policy)
     requires_approval = not policy_decision.needs_no_approval
     if requires_approval:
@@ -216,9 +219,7 @@ def evaluate_automatic_action(
 
     # No rule requires approval, so evaluate again with a floor: a minimum that only stricter rules override.
     roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
-    minimum_policy = SubjectPolicy(
-        AUTOMATIC_ROLLBACK_POLICY_NAME, {"any_of": roles, "needed": 1}, DEFAULT_DUE_MINUTES, floor=True
-    )
+    minimum_policy = SubjectPolicy(minimum_name, {"any_of": roles, "needed": 1}, DEFAULT_DUE_MINUTES, floor=True)
     return evaluate_situation(environment.organisation_id, situation, minimum_policy)
 
 

@@ -21,6 +21,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
+REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
 NO_EVIDENCE_FIX = "Connect the Postgres database, report migrations with each deployment, or record that there is none."
 READ_NOW_FIX = "Read the schema now."
 NEXT_RELEASE_FIX = "Review the migrations since the target. The check recovers once a newer release is the target."
@@ -52,7 +53,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     has_known_incompatibility = not verdict.is_satisfied
     if has_known_incompatibility:
         deduplication_key = _get_incompatibility_cause(environment, current_deployment)
-        fix = Fix(INCOMPATIBLE_FIX, url)
+        fix = Fix(REPAIR_FIX if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, verdict.because, deduplication_key, fix)
     elif unreadable_database is None:
         yield from _check_without_known_risk(environment, verdict, url)

@@ -57,6 +57,7 @@ class ProposalPreview:
     inputs: Mapping[str, object]
     requester: Person
     reason: str = ""
+    repair_schema: bool = False
     draft: PlanDraft | None = None
     blocker: str = ""
 
@@ -69,6 +70,7 @@ class ProposalPreview:
             target=proposal_input.target,
             inputs=proposal_input.inputs,
             requester=proposal_input.requester,
+            repair_schema=proposal_input.repair_schema,
             draft=draft,
         )
 
@@ -135,6 +137,7 @@ class ProposalPreview:
     @property
     def fingerprint(self) -> str:
         """A hash of what the proposer reviews, used to detect a plan that changes before the form is submitted."""
+        steps = self.draft.steps if self.draft else ()
         content = {
             "source": str(self.source.pk) if self.source else None,
             "target": str(self.target.pk) if self.target else None,
@@ -143,6 +146,7 @@ class ProposalPreview:
             "approvers": self.policy.required_approvers,
             "loss_count": len(self.losses),  # not their text, which can contain live figures
             "risk_count": len(self.risks),
+            "repair": [step["parameters"] for step in steps if step.get("repairs_schema")],
             # Inputs matter only if one of them, such as a restore point, decides what a step destroys.
             "inputs": dict(self.inputs) if self._has_custom_irreversible_step() else None,
         }
@@ -216,6 +220,7 @@ def _build_input(preview: ProposalPreview) -> ProposalInput:
         proposal_input,
         inputs=preview.inputs,
         reason=preview.reason,
+        repair_schema=preview.repair_schema,
         is_dry_run=True,
         runs_custom_reads=False,  # merely following a link builds a preview, so run no user-written query
         read_timeout_seconds=READ_TIMEOUT_SECONDS,

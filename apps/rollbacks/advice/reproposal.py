@@ -28,6 +28,7 @@ class Reproposal:
     inputs: Mapping[str, object]
     reason: str
     url: str
+    repair_schema: bool
 
 
 def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
@@ -48,15 +49,22 @@ def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None
     query = {"incident": rollback.incident_id, "kind": rollback.kind, "playbook": slug, "again": rollback.pk}
     url = f"{reverse('rollbacks:new')}?{urlencode(query)}"
     return Reproposal(
-        playbook=slug, target=str(rollback.target_id), inputs=rollback.inputs, reason=target_justification, url=url
+        playbook=slug,
+        target=str(rollback.target_id),
+        inputs=rollback.inputs,
+        reason=target_justification,
+        url=url,
+        repair_schema=plan.get("repair_schema", False),
     )
 
 
 def get_form_values(rollback: Rollback) -> dict[str, str]:
     """Return the run's target, reason and inputs as fields of the proposal form."""
+    plan = load_plan(rollback)
     return {
         "target": str(rollback.target_id),
-        "reason": load_plan(rollback).get("chosen_because", ""),
+        "reason": plan.get("chosen_because", ""),
+        **({"repair_schema": "on"} if plan.get("repair_schema") else {}),
         **{f"input-{name}": format_input(value) for name, value in rollback.inputs.items()},
     }
 

@@ -8,6 +8,7 @@ from apps.databases.evidence import AssessedChange, Database, list_databases
 from apps.databases.models import SchemaExemption
 from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import list_targets, select_for_proposal
+from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 
 
@@ -20,6 +21,7 @@ class SchemaReport:
     verdict: SchemaVerdict | None
     databases: list[Database]
     exemptions: list[SchemaExemption]
+    repair_blocker: str  # why a plan cannot run the verdict's repair
 
     @property
     def changes(self) -> tuple[AssessedChange, ...]:
@@ -54,4 +56,5 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
         verdict=verdict,
         databases=list_databases(environment.pk),
         exemptions=list(exemptions),
+        repair_blocker=get_step_blocker(environment, verdict) if verdict else "",
     )

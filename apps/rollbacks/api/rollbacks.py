@@ -57,6 +57,9 @@ class NewRollback(SelectedEnvironment):
     reason: str = Field(
         "", max_length=500, description="Justification for a target that was rolled back or has a missing image."
     )
+    repair_schema: bool = Field(
+        False, description="Run the SQL in `schema.repair`, if there is any, before the switch. It needs approval."
+    )
     accepts: list[str] = Field(
         [], description="For self-approval: the exact text of each data loss warning and risk in the plan."
     )
@@ -157,6 +160,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
         inputs=body.inputs,
         environment=environment,
         reason=body.reason,
+        repair_schema=body.repair_schema,
     )
 
     def commit() -> Status[RollbackResponse]:

@@ -90,6 +90,7 @@ class SchemaCompatibilityResponse(AliasedSchema):
     schema_verdict: Verbatim[SchemaVerdictSpec] | None = Field(
         serialization_alias="schema", description="As in a rollback, but with every change."
     )
+    repair_blocker: str = Field(description="Why a plan cannot run `schema.repair`, or empty.")
     databases: list[SchemaDatabase]
     exemptions: list[SchemaExemptionResponse]
     html_url: str
@@ -107,6 +108,7 @@ def get_schema_compatibility(
     return SchemaCompatibilityResponse(
         target=report.target.pk if report.target else None,
         schema_verdict=report.verdict.as_json(max_changes=None) if report.verdict else None,
+        repair_blocker=report.repair_blocker,
         databases=[SchemaDatabase.from_database(database) for database in report.databases],
         exemptions=[SchemaExemptionResponse.from_model(exemption) for exemption in report.exemptions],
         html_url=settings.BASE_URL + path,

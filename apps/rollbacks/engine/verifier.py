@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.core.clock import database_now
+from apps.databases.schedule import request_read
 from apps.deployments.models import Deployment
 from apps.releases.tracking.serving import check_serving
 from apps.rollbacks import causes, events
@@ -93,6 +94,8 @@ def _record_verification(
     if verification.status is VerificationStatus.SATISFIED:
         transition_step(step, StepState.SUCCEEDED, message=verification.message)
         _record_step_result(events.STEP_SUCCEEDED, run, step)
+        if planned_step.spec.get("repairs_schema"):
+            request_read(run.environment)
         begin_next_step(leased_run)
         failpoint("verified")  # crash injection for tests
         return 0.0

@@ -16,6 +16,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
 from apps.approvals.rules.matching import Situation, get_environment_scopes
+from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
@@ -24,7 +25,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
 from apps.releases.verdicts import get_verdict
-from apps.rollbacks.planning import applicable_steps
+from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
@@ -52,6 +53,7 @@ from apps.rollbacks.planning.schema_compatibility import (
     add_tracking_issue_step,
     assess_target,
     find_database_steps,
+    predict_database_steps,
 )
 from apps.rollbacks.planning.steps import plan_stages, plan_step, render_loss
 from apps.rollbacks.planning.target_check import is_configuration_only, list_target_warnings, require_available_target
@@ -72,6 +74,7 @@ class ProposalInput:
     - `reason`: justifies choosing a target that was rolled back or is known bad.
     - `is_unattended_drill`: the run undoes its changes, so the plan has only the steps that `DrillSteps` selects.
     - `via_assistant`: the requester's assistant proposes it, so it never starts without a person.
+    - `repair_schema`: the plan runs the SQL that lets the target insert rows again, if any is needed.
     - `read_timeout_seconds`: planning raises `TimeoutError` if reading the providers' state takes longer.
     """
 
@@ -91,6 +94,7 @@ class ProposalInput:
     is_unattended_drill: bool = False
     read_timeout_seconds: float | None = None
     via_assistant: bool = False
+    repair_schema: bool = False
 
     @property
     def read_policy(self) -> ReadPolicy:
@@ -128,13 +132,12 @@ class PlanDraft:
 def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = True) -> PlanDraft:
     """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
     is_rollback = proposal_input.definition.kind == "rollback"
-    schema_verdict = SchemaVerdict(proposal_input.target.version)  # an empty verdict, for a roll-forward
-    if is_rollback:  # check that the older code can run on the current database schema
-        schema_verdict = assess_target(proposal_input.target, proposal_input.previous)
+    schema_verdict = _assess_schema(proposal_input)
     reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
     environment = proposal_input.environment
     definition, omitted_steps = _select_steps(proposal_input, schema_verdict.migrations, reverted)
     definition, skipped_checks = skip_url_checks(definition, environment)
+    definition, schema_verdict = _add_schema_repair(proposal_input, definition, schema_verdict)
     proposal_input = replace(proposal_input, definition=definition)
 
     placeholder_values = build_placeholder_values(proposal_input)
@@ -146,6 +149,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     add_identity_parameters(provider_reads, (proposal_input.previous, proposal_input.target))
 
     findings = _check_providers(proposal_input, steps, provider_reads, check_preconditions=check_preconditions)
+    repair_step.describe_repair_step(steps, schema_verdict)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)
     production_roles = get_production_roles(environment)  # the connection roles, like "hosting", that reach production
@@ -186,6 +190,26 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     canonical = to_canonical_json(document)
     observations = group_observations(provider_reads)
     return PlanDraft(canonical, policy_decision, losses, confirmation_text, steps, findings, observations)
+
+
+def _assess_schema(proposal_input: ProposalInput) -> SchemaVerdict:
+    """Check that the older code can run on the current schema. A roll-forward gets an empty verdict."""
+    if proposal_input.definition.kind != "rollback":
+        return SchemaVerdict(proposal_input.target.version)
+    return assess_target(proposal_input.target, proposal_input.previous)
+
+
+def _add_schema_repair(
+    proposal_input: ProposalInput, definition: Definition, verdict: SchemaVerdict
+) -> tuple[Definition, SchemaVerdict]:
+    """Add the repair step if the requester asked for it and there is something to repair."""
+    if not proposal_input.repair_schema or not verdict.repair.repairs:
+        return definition, verdict
+    if proposal_input.automatic or proposal_input.is_unattended_drill:
+        raise ApplicationError("A schema repair cannot run automatically.", code="repair_unavailable")
+    verdict = replace(verdict, steps=predict_database_steps(definition))
+    definition, position = repair_step.add_repair_step(definition, proposal_input.environment, verdict)
+    return definition, replace(verdict, repair_step=position)
 
 
 def _add_playbook_sections(
@@ -297,6 +321,8 @@ def _evaluate_start_policy(
     default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.approval_severity)
     if proposal_input.automatic:
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule)
+    if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook
+        return evaluate_automatic_action(proposal_input.environment, situation, default_rule, repair_step.POLICY_NAME)
     return evaluate_situation(proposal_input.requester.organisation_id, situation, default_rule)
 
 
@@ -364,6 +390,8 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         header["chosen_because"] = proposal_input.reason
     if is_configuration_only(proposal_input.target, replaced, header["kind"]):
         header["configuration_only"] = True
+    if proposal_input.repair_schema:
+        header["repair_schema"] = True
     return header
 
 

@@ -79,7 +79,7 @@ def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, 
         "limit": spec["gives_up_seconds"],  # timeout
         "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Read-only"),
         "first": format_step_approvers(spec, role_labels),  # who must approve before the step runs
-        "final": is_irreversible(spec),
+        "final": is_irreversible(spec) and not spec.get("repairs_schema"),
         "on_failure": spec["on_failure"],
     }
 
@@ -113,6 +113,8 @@ def describe_step(spec: StepSpec) -> str:
         return instructions_to_text(spec["instructions"])
     if spec["kind"] == "gate":
         return "The run waits for approval"
+    if spec.get("repairs_schema"):
+        return str(spec["parameters"]["script"])
     if message_fields := spec.get("preview"):  # only for a step that sends a message, rendered at planning time
         return " · ".join(_format_message_field(name, value) for name, value in message_fields.items() if value)
     return " · ".join(f"{name} {_format_parameter(value)}" for name, value in spec["parameters"].items())
@@ -256,6 +258,8 @@ def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
 
 
 def _describe_irreversible_step(spec: StepSpec) -> str:
+    if spec.get("repairs_schema"):
+        return "the schema repair remains until you undo it manually."
     losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "Deleted data cannot be recovered."
     return f"changes cannot be undone. {losses_text} You can still roll forward."
 

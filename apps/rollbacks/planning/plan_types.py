@@ -110,6 +110,7 @@ class ActionFields(TypedDict, total=False):
     parts: list[str]  # applied one at a time; [""] if the action has no parts
     idempotency_class: str  # an `IdempotencyClass` value
     safe_to_retry_manually: bool  # present only if true
+    repairs_schema: bool  # present only if true: the step runs the `repair` of the plan's schema verdict
     settle_seconds: float
     max_attempts: int
     call_seconds: float  # time limit of one call, if the provider sets one
@@ -187,6 +188,18 @@ class SchemaChangeSpec(TypedDict):
     exemption: str  # the user's statement that makes it harmless, or ""
 
 
+class SchemaRepairSpec(TypedDict):
+    """SQL that lets the target insert rows again. The summary and the SQL are empty if there is no safe repair."""
+
+    summary: str  # what it repairs, and its effect on new rows
+    sql: str
+    backfill_sql: str  # finds and fills the rows that have NULL; its `<value>` must be replaced
+    undo_sql: str  # to run after the backfill, once the target is no longer live
+    is_complete: bool  # it repairs every breaking change in the catalogue
+    obstacles: list[str]  # why other required columns have no safe repair
+    step: int | None  # position of the step that runs it
+
+
 class SchemaVerdictSpec(TypedDict):
     """A serialized `SchemaVerdict`."""
 
@@ -196,6 +209,7 @@ class SchemaVerdictSpec(TypedDict):
     steps: list[int]  # positions of the steps that change the database
     migrations: list[MigrationSpec]
     changes: NotRequired[list[SchemaChangeSpec]]  # only with a database whose catalogue can be read
+    repair: NotRequired[SchemaRepairSpec]  # only if a column became required
     change_count: NotRequired[int]  # can exceed the length of `changes`
     summary: NotRequired[str]  # `because` without the details in `changes`; only if it has any
 
@@ -258,6 +272,7 @@ class PlanHeader(TypedDict):
     target: DeploymentRef
     previous: DeploymentRef | None  # live at planning time
     chosen_because: NotRequired[str]  # reason for choosing a target that was rolled back or is known bad
+    repair_schema: NotRequired[bool]  # only if true: the requester asked for a schema repair
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
 
 

@@ -28,6 +28,7 @@ from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind
 from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names
+from apps.rollbacks.planning.schema_repair import SchemaRepair
 from apps.rollbacks.stored_types import Finding
 
 ADDITIVE = "additive"
@@ -101,6 +102,11 @@ class SchemaVerdict:
     unknown_reason: str = ""
     is_target_live: bool = False
     evidence: CatalogueEvidence | None = None
+    repair_step: int | None = None  # the position of the step that runs `repair`, which is not among `steps`
+
+    @property
+    def repair(self) -> SchemaRepair:
+        return SchemaRepair.from_changes(self.target, self.changes)
 
     @property
     def changes(self) -> tuple[AssessedChange, ...]:
@@ -109,8 +115,9 @@ class SchemaVerdict:
 
     @property
     def breaking_changes(self) -> list[AssessedChange]:
-        """The changes in the catalogue that may break the target."""
-        return [assessed for assessed in self.changes if assessed.may_break]
+        """The changes in the catalogue that may break the target, except those that the plan repairs."""
+        repaired = self.repair.repairs if self.repair_step else {}
+        return [assessed for assessed in self.changes if assessed.may_break and assessed.change not in repaired]
 
     @property
     def compatibility(self) -> Compatibility:
@@ -120,7 +127,9 @@ class SchemaVerdict:
             return Compatibility.BLOCKED
         if Compatibility.NEEDS_STEP in levels or self.breaking_changes:
             return Compatibility.NEEDS_STEP
-        return Compatibility.UNKNOWN if self.unknown_reason else Compatibility.SAFE
+        if self.unknown_reason:
+            return Compatibility.UNKNOWN
+        return Compatibility.NEEDS_STEP if self.repair_step else Compatibility.SAFE
 
     @property
     def is_satisfied(self) -> bool:
@@ -181,6 +190,8 @@ class SchemaVerdict:
     def _explain_incompatibility(self, change_details: str = "") -> str:
         """Describe the breaking migrations that releases reported, then the breaking changes found in the schema."""
         sentences = [self._explain_breaking_migrations()]
+        if self.repair_step:
+            sentences.append(f"Step {self.repair_step} repairs {self.repair.names} before the switch.")
         if self.breaking_changes:
             sentences += [f"{self.target} may fail against the current schema.", change_details]
             if self.steps:  # the plan's steps that change the database
@@ -241,6 +252,8 @@ class SchemaVerdict:
             spec["change_count"] = len(self.changes)
         if self.breaking_changes:  # "because" then lists the changes, so add a shorter version without them
             spec["summary"] = self._explain_incompatibility()
+        if repair := self.repair.as_json(self.repair_step):
+            spec["repair"] = repair
         return spec
 
 
@@ -295,6 +308,7 @@ def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:
         step["position"]
         for step in steps
         if step["kind"] == "action" and _changes_database(step["role"], step["action"], step["risk"])
+        if not step.get("repairs_schema")  # it reverses no migration
     )
 
 

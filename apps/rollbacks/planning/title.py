@@ -77,7 +77,8 @@ def format_environments(environments: Sequence[Environment], total_count: int) -
 
 def overwrites_data(step: StepSpec) -> bool:
     """Return True if the plan step replaces current data."""
-    return step["kind"] == "action" and step["role"] in DATA_ROLES and step["risk"] == "destructive"
+    is_destructive = step["kind"] == "action" and step["role"] in DATA_ROLES and step["risk"] == "destructive"
+    return is_destructive and not step.get("repairs_schema")
 
 
 def _append_suffix(text: str, suffix: str) -> str:

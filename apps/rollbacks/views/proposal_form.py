@@ -40,6 +40,10 @@ class ProposalForm(SelectionForm):
         """Whether the page was submitted only to be rendered again for another selection."""
         return "refresh" in self.data
 
+    @property
+    def repair_schema(self) -> bool:
+        return self.get_text("repair_schema") == "on"
+
     def get_text(self, field_name: str, default: str = "") -> str:
         """Return the submitted value, else the one in the query string, else the default."""
         return str(self.data.get(field_name, self.initial.get(field_name, default)))

@@ -33,7 +33,7 @@ from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.targets.identifiers import list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import backup_choices
+from apps.rollbacks.planning import backup_choices, repair_step
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
     build_condition_facts,
@@ -166,6 +166,7 @@ class ProposalPage:
             "no_target_reason": candidates.explain_no_target(option.target for option in options),
             "reason": self.form.get_text("reason"),
             "schema_verdict": schema_verdict,
+            "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
             "steps": preview_steps(definition, facts),
             "inputs": _build_input_fields(incident, definition, self.form),
@@ -210,6 +211,7 @@ class ProposalPage:
             inputs=inputs,
             requester=self.request.person,
             reason=self.form.get_text("reason"),
+            repair_schema=self.form.repair_schema,
         )
         return add_plan(preview)
 

@@ -182,6 +182,10 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "precautions": () if is_finished else get_definition(rollback.revision).safeguards,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
         "run_ahead": find_run_ahead(rollback, now),  # the run that this one is queued behind
+        "has_repaired_schema": any(
+            spec.get("repairs_schema") and step.state == StepState.SUCCEEDED
+            for spec, step in zip(run.plan["steps"], run.steps, strict=False)
+        ),
         "propose_again_url": reproposal.url if reproposal else "",
         **blockers.context,
         **phase_context,

@@ -148,6 +148,7 @@ class ReproposalBody(ResponseSchema):
     target: str
     inputs: dict[str, JsonValue]
     reason: str
+    repair_schema: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
 
 
 class RollbackReproposal(ResponseSchema):

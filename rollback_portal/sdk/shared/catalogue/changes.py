@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, format_path, get_object_name
 from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
 
 TABLE_PART_KINDS = frozenset({"column", "check", "foreign_key", "index", "trigger", "rule", "policy"})
 PRIVILEGE_NAMES = {  # by their letter in an access control list; the others are needed only for schema changes
@@ -51,6 +52,7 @@ class SchemaChange:
     severity: Severity
     message: str
     affected_keys: tuple[str, ...] = ()
+    repair: ColumnRepair | None = None  # see `add_repairs`
 
     @property
     def name(self) -> str:
