@@ -12,6 +12,7 @@ from django.db.models.functions import Collate
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.approvals.rules.matching import is_production
+from apps.deployments.configuration_models import DeploymentConfigurationFields
 from apps.deployments.former_names import OrFormer
 from apps.deployments.freeze_models import Freeze as Freeze
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
@@ -308,12 +309,8 @@ class Release(OrganisationRow):
         return self.key.startswith("build:")
 
 
-class Deployment(DeploymentImageFields, OrganisationRow):
+class Deployment(DeploymentConfigurationFields, DeploymentImageFields, OrganisationRow):
     """A release in one environment, with everything that it changed.
-
-    `variables` lists its build-time environment variables as reported by the hosting provider: {"at", "key", "seen":
-    [{"name", "fingerprint", "changed_at"}]}, or "problem" instead of "seen". It is null until the provider is queried.
-    Variable values are never stored.
 
     `good` and the `rolled_back_*` fields record what happened to this deployment. Use `releases.verdicts` to find out
     what they mean for its release.
@@ -345,8 +342,6 @@ class Deployment(DeploymentImageFields, OrganisationRow):
     flags = ArrayField(models.CharField(max_length=100), default=list)
     migrations = models.JSONField(default=list)
     migrations_reported = models.BooleanField(default=False, db_default=False)  # read `has_migration_report`
-    env_changes = models.JSONField(default=list)
-    variables = models.JSONField(null=True)
     losses = models.JSONField(default=list)
     playbook = models.SlugField(max_length=100, blank=True)
     checked_at = models.DateTimeField(null=True)

@@ -236,7 +236,9 @@ def _clean_env_change(change: object, field: str) -> str | dict[str, str]:
         raise InvalidInputError("Expected a variable name, or an object with a “name” field.", field=field)
     if "value" in change:
         raise InvalidInputError("Variable values are not stored. Remove “value”.", field=f"{field}.value")
+    # Any other field, such as "before" or "hash", may give a value away.
     return {
-        clean_text(str(key), field, limit=60): clean_text(str(detail), field, limit=300, required=False)
-        for key, detail in change.items()
+        key: clean_text(str(change[key]), field, limit=300, required=False)
+        for key in ("name", "change")
+        if key in change
     }

@@ -72,6 +72,7 @@ def evaluate_gate(
     warnings = [identification.warning] if identification.warning else []
     warnings += redeployment.list_hold_warnings(environment, version, commit)
     warnings += promotion.list_failure_warnings(resolution, promotion_check, visibility)
+    warnings += promotion.list_configuration_warnings(resolution, visibility)
 
     rollback_readiness = assess_release(environment, resolution, internal_visibility or visibility)
     reasons += rollback_readiness.reasons

@@ -189,7 +189,7 @@ def _load_deployments(
     """Map each environment and release to its latest deployment, preferring one that is rolling out or live."""
     latest = (
         Deployment.objects.filter(environment__in=environments, release__in=releases)
-        .order_by("environment", "release", "-deployed_at")
+        .order_by("environment", "release", "is_configuration_change", "-deployed_at")  # the build's own state
         .distinct("environment", "release")
         .defer("flags", "migrations", "env_changes", "variables", "losses")
     )

@@ -3,7 +3,8 @@
 Verdicts are derived from the marks on the release's deployments and are stored nowhere else, so they stay correct when
 releases are joined or split. Each applies to the whole service, with two exceptions:
 
-- A configuration-only rollback, to another deployment of the same release, is no verdict on the release.
+- A configuration-only rollback, to another deployment of the same release, is no verdict on the release. Neither is
+  a known-bad mark on a deployment that only changed the configuration of a build that had run well.
 - A rollback outside production applies only in its own environment if it was a drill, was made outside the portal, or
   concerns a release that has served production.
 
@@ -32,6 +33,8 @@ from apps.deployments.models import Deployment, Environment, Release
 VerdictKind = Literal["rolled_back", "known_bad"]
 ROLLED_BACK: VerdictKind = "rolled_back"
 KNOWN_BAD: VerdictKind = "known_bad"
+
+IS_KNOWN_BAD_RELEASE = Q(good=False, has_proven_build=False)
 
 
 @dataclass(frozen=True)
@@ -111,7 +114,7 @@ def get_deployment_verdicts(deployments: Sequence[Deployment]) -> dict[UUID, Ver
         if deployment.rolled_back_by:
             verdicts[deployment.pk] = Verdict(ROLLED_BACK, deployment, is_service_wide=False)
         elif deployment.good is False:  # marked as known bad; None means unmarked
-            verdicts[deployment.pk] = Verdict(KNOWN_BAD, deployment, is_service_wide=True)
+            verdicts[deployment.pk] = Verdict(KNOWN_BAD, deployment, is_service_wide=not deployment.has_proven_build)
         elif candidates:
             verdicts[deployment.pk] = candidates[0]
     return verdicts
@@ -143,7 +146,7 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
     for row in marked:
         if row.is_code_rollback:
             rollbacks.append(Verdict(ROLLED_BACK, row, row.is_service_wide, other_build_ids=row.rolled_back_build_ids))
-        if row.good is False:
+        if row.good is False and not row.has_proven_build:
             known_bad.append(Verdict(KNOWN_BAD, row, is_service_wide=True, other_build_ids=row.known_bad_build_ids))
     return rollbacks + known_bad
 
@@ -162,7 +165,7 @@ def _build_other_build_condition(is_rolled_back: Q) -> Exists:
     # Queries nest as: deployment being tested > deployments of its commit > builds that each of those blocks.
     this_release = Q(pk=OuterRef(OuterRef("release")))
     rollback_blocks_it = is_rolled_back & Q(Exists(_select_rolled_back_builds().filter(this_release)))
-    known_bad_mark_blocks_it = Q(good=False) & Q(Exists(_select_known_bad_builds().filter(this_release)))
+    known_bad_mark_blocks_it = IS_KNOWN_BAD_RELEASE & Q(Exists(_select_known_bad_builds().filter(this_release)))
     return Exists(same_commit.filter(rollback_blocks_it | known_bad_mark_blocks_it))
 
 
@@ -176,7 +179,7 @@ def _build_has_verdict_condition() -> Q:
     applies_here = _build_service_wide_filter() | Q(environment=OuterRef("environment"))
     is_rolled_back = _build_rolled_back_filter() & applies_here
     same_release = Deployment.objects.filter(release=OuterRef("release"))
-    has_release_verdict = Exists(same_release.filter(Q(good=False) | is_rolled_back))
+    has_release_verdict = Exists(same_release.filter(IS_KNOWN_BAD_RELEASE | is_rolled_back))
 
     # Any deployment of another build of the same commit.
     has_commit_verdict = _build_other_build_condition(is_rolled_back)

@@ -211,7 +211,7 @@ def test_deployment_stores_flags_migrations_and_env_changes(production: Environm
 
     assert release.flags == ["new-share", "fast"]
     assert release.migrations == [{**migration, "down": ""}]
-    assert release.env_changes == ["API_URL", {"name": "TOKEN", "hash": "ab12"}]
+    assert release.env_changes == ["API_URL", {"name": "TOKEN"}]
 
 
 @pytest.mark.parametrize(

@@ -316,6 +316,8 @@ class DeploymentResponse(rest_api.ResponseSchema):
     env_changes: list[str | dict[str, JsonValue]] = Field(
         description="Changed environment variables, as names or as objects with a `name`."
     )
+    configuration_change: bool = Field(description="Whether it changed only the configuration of the live build.")
+    changed_variables: list[str] = Field(description="The names in `env_changes`.")
     variables: list[DeploymentVariable] | None = Field(description="Null if the provider did not report them.")
     losses: list[str]
     playbook: str | None
@@ -368,6 +370,8 @@ class DeploymentResponse(rest_api.ResponseSchema):
             migrations=deployment.migrations,
             migrations_reported=deployment.has_migration_report,
             env_changes=deployment.env_changes,
+            configuration_change=deployment.is_configuration_change,
+            changed_variables=deployment.changed_variables,
             variables=reported_variables,
             losses=deployment.losses,
             playbook=deployment.playbook or None,

@@ -13,13 +13,19 @@ from apps.core.exceptions import NotFoundError
 from apps.deployments import permissions, validation
 from apps.deployments.lookup import resolve_deployment_id, resolve_environment, resolve_service
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import VerificationState
 from apps.releases.api.schemas import (
     DeploymentResponse,
 )
 from apps.releases.identity import resolving
 from apps.releases.identity.names import parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.tracking.configuration import select_current
+from apps.releases.tracking.host import fetch_host_report
+from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.verification.reverification import verify_again
+
+HOST_TIMEOUT_SECONDS = 8.0  # within the time for which a client waits
 
 router = Router(tags=["deployments"])
 
@@ -41,11 +47,19 @@ class VerificationRequest(rest_api.Body):
 
 @router.get("/verification", response=DeploymentResponse, summary="Get the verification result of a version")
 def get_verification(request: Request, query: Query[VerificationQuery]) -> DeploymentResponse:
-    """Returns the newest deployment of the version, or 404 `deployment_not_found` if none has been seen yet."""
+    """Returns the newest deployment of the version, or 404 `deployment_not_found` if none has been seen yet.
+
+    Before it returns a verdict, the portal asks the hosting provider whether the version was deployed again.
+    """
     service = resolve_service(request, query.service)
     environment = resolve_environment(request, service, query.environment)
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
     deployment = _find_newest(environment, query)
+    if deployment and deployment.verification.state != VerificationState.PENDING and not environment.archived_at:
+        # A configuration change keeps the version, so this verdict may be on what has just been replaced.
+        report = fetch_host_report(environment, within_seconds=HOST_TIMEOUT_SECONDS, refresh=True)
+        if report and not report.problem:
+            deployment = _find_newest(apply_host_report(environment, report), query)
     if deployment is None:
         message = f"No deployment of {query.version} has been seen or registered in {environment}."
         raise NotFoundError(
@@ -87,7 +101,7 @@ def _find_newest(environment: Environment, query: VerificationQuery) -> Deployme
             matches = resolving.find_deployments(unregistered, commit)
 
     _require_single_commit(query, matches)
-    return matches[0] if matches else None
+    return select_current(matches) if matches else None
 
 
 def _require_single_commit(query: VerificationQuery, matches: Sequence[Deployment]) -> None:

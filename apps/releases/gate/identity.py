@@ -49,7 +49,8 @@ def _was_rolled_back_to_same_label(
     pin = get_active_pin(environment)  # after a rollback, this keeps production on the rollback's target
     if pin is None or not _has_label(pin.deployment, name):
         return False
-    return any(deployment.rolled_back_by for deployment in deployments)
+    builds = [row for row in deployments if not (row.is_configuration_change and row.has_same_release(pin.deployment))]
+    return any(deployment.rolled_back_by for deployment in builds)
 
 
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:

@@ -124,6 +124,25 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
     return list(dict.fromkeys(warnings))
 
 
+def list_configuration_warnings(resolution: Resolution, visibility: Visibility) -> list[str]:
+    """Return a warning for each visible environment in which the release worked with only some configurations."""
+    warnings = []
+    for latest, *earlier in _group_by_release(resolution.matches):
+        if not latest.is_configuration_change or not is_visible(latest, visibility):
+            continue
+        location = f"in {latest.environment.name}"
+        if latest.has_proven_build and get_eligibility(latest).is_excluded:
+            warnings.append(
+                f"{resolution.name} had problems {location} after a {latest.configuration_note}. That does not block "
+                "the release, so check the configuration that you deploy it with."
+            )
+        elif latest.has_passed_verification and earlier and earlier[-1].has_failed_verification:
+            warnings.append(
+                f"{resolution.name} failed verification {location}, and passed after a {latest.configuration_note}."
+            )
+    return warnings
+
+
 def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
     """Return whether the named release passed verification in `source`, the environment that it is promoted from."""
     if _is_ambiguous(resolution):
@@ -184,10 +203,12 @@ def _select_decisive(deployments: Sequence[Deployment]) -> Deployment:
     If there is none, return the latest that was live, or else the latest of all.
     """
     for deployment in deployments:
+        if deployment.has_proven_build and not get_eligibility(deployment).is_known_good:
+            continue  # evidence against a configuration says nothing about the release
         has_result = deployment.has_passed_verification or deployment.has_failed_verification
         if has_result or deployment.adverse_evidence_at or _is_marked_good_by_user(deployment):
             return deployment
-    previously_live = [deployment for deployment in deployments if deployment.served_at]
+    previously_live = [row for row in deployments if row.served_at and not row.has_proven_build]
     return previously_live[0] if previously_live else deployments[0]
 
 

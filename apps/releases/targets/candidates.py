@@ -16,7 +16,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.image_models import ImageReport, ImageState
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.incidents.suspects import suspected_rollout
+from apps.incidents.suspects import START_TIME_TOLERANCE, suspected_rollout
 from apps.releases import verdicts
 from apps.releases.targets.availability import (
     IS_UNAVAILABLE,
@@ -59,6 +59,7 @@ class Target:
     undoes_rollout: bool = False  # it still serves, and a rollback to it undoes a stuck upgrade
     verdict: Verdict | None = None  # why its release must not be used
     is_configuration_only: bool = False  # it runs the same code as the release that it would replace
+    restores_configuration: bool = False  # that release only changed the configuration, and this undoes the change
     is_newer: bool = False  # deployed after the live release
     may_have_served: bool = False  # the host lists it, and it may have served healthily before the live release
 
@@ -98,7 +99,7 @@ class Target:
         if self.is_stuck or self.is_newer:  # its own rollout is stuck, or it is newer than the live release
             return False
         # Rolling back to the code that is already live helps only if that cancels another release's stuck rollout.
-        runs_live_code = self.is_live or self.is_configuration_only
+        runs_live_code = self.is_live or (self.is_configuration_only and not self.restores_configuration)
         if runs_live_code and not self.undoes_rollout:
             return False
         has_failed_test = any(test.result is False for test in self.tests)  # None means unknown
@@ -129,7 +130,7 @@ class Target:
                 return test.reason
         if self.is_eligible:
             return ""
-        if self.is_configuration_only:
+        if self.is_configuration_only and not self.restores_configuration:
             return "Same code as the current release."
         if self.is_newer:
             return "Newer than the live release."
@@ -295,7 +296,7 @@ def explain_no_target(targets: Iterable[Target]) -> str:
         detail = f"{version} is unverified, so automatic rollbacks do not use it."
     elif target.verdict:  # its release was rolled back or marked bad
         detail = describe_verdict(target.deployment, target.verdict)
-    elif target.is_configuration_only:
+    elif target.is_configuration_only and not target.restores_configuration:
         detail = f"The other deployment of {version} has the same code, so it changes only the configuration."
     else:
         detail = f"{version}: {target.rejection_reason}"
@@ -368,9 +369,18 @@ def _build_target(
         # It has the code of the release that it would replace: the live one, or a newer one whose rollout is stuck.
         is_configuration_only=deployment.has_same_release(live)
         or deployment.has_same_release(environment.stuck_upgrade),
+        restores_configuration=live is not None and _restores_configuration(deployment, live, issue_started_at),
         is_newer=live is not None and deployment.deployed_at > live.deployed_at,
         may_have_served=_may_have_served(deployment, environment, hosted),
     )
+
+
+def _restores_configuration(deployment: Deployment, live: Deployment, issue_started_at: datetime | None) -> bool:
+    """Return True if `live` changed the configuration of the deployment's build, and may have caused the issue."""
+    if not live.is_configuration_change or not deployment.has_same_release(live):
+        return False
+    is_attempted_fix = issue_started_at is not None and live.deployed_at > issue_started_at + START_TIME_TOLERANCE
+    return not is_attempted_fix and (not live.configuration or live.configuration != deployment.configuration)
 
 
 def _may_have_served(deployment: Deployment, environment: Environment, hosted: HostedDeployment | None) -> bool:

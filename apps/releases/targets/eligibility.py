@@ -21,7 +21,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, Value, When
 from django.db.models.functions import Cast, Coalesce, JSONObject, Now
-from django.db.models.lookups import GreaterThan, In
+from django.db.models.lookups import Exact, GreaterThan, In
 
 from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
@@ -173,10 +173,12 @@ def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool
 
 
 def filter_default_targets(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
-    """Filter to the eligible deployments that precede the live one and have other code, newest first."""
+    """Filter to the eligible deployments that precede the live one and differ from it, newest first."""
     # These conditions are on the deployment's own environment, whose `live` is the deployment that it now serves.
     is_newer = Q(live__deployed_at__lt=OuterRef("deployed_at"))
-    is_live_code = Q(live=OuterRef("pk")) | Q(live__release=OuterRef("release"))
+    is_other_configuration = Q(live__configuration="") | ~Q(live__configuration=OuterRef("configuration"))
+    restores_configuration = Q(live__is_configuration_change=True) & is_other_configuration
+    is_live_code = Q(live=OuterRef("pk")) | (Q(live__release=OuterRef("release")) & ~restores_configuration)
     is_newer_or_live = Exists(Environment.objects.filter(is_newer | is_live_code, pk=OuterRef("environment")))
     eligible = filter_eligible(deployments.filter(~is_newer_or_live), allow_unverified=allow_unverified)
     return eligible.order_by("-deployed_at", "-pk")
@@ -215,9 +217,11 @@ def select_fallback_target(limit: int) -> Subquery:
 
 
 def _filter_earlier_deployments() -> QuerySet[Deployment]:
-    """Return a subquery of the outer environment's deployments that precede the live one and have other code."""
+    """Return a subquery of the outer environment's deployments that precede the live one and differ from it."""
     is_newer = Q(deployed_at__gt=OuterRef("live__deployed_at"))
-    is_live_code = Q(pk=OuterRef("live")) | Q(release=OuterRef("live__release"))
+    is_other_configuration = Q(configuration="") | ~Q(configuration=OuterRef("live__configuration"))
+    restores_configuration = Q(Exact(Value(True), OuterRef("live__is_configuration_change"))) & is_other_configuration
+    is_live_code = Q(pk=OuterRef("live")) | (Q(release=OuterRef("live__release")) & ~restores_configuration)
     # CASE treats a comparison with NULL as false, whereas negating it would drop the row.
     is_candidate = Case(When(is_newer | is_live_code | SKIPPED_PREVIEW_REVIEW, then=False), default=True)
     return Deployment.objects.filter(is_candidate, environment=OuterRef("pk"))
@@ -262,8 +266,8 @@ def _build_caused_incident() -> Subquery:
 
 
 def _match_same_release() -> Q:
-    """Match the outer deployment and the others of its release."""
-    return Q(pk=OuterRef("pk")) | Q(release=OuterRef("release"))
+    """Match the outer deployment and the others of its release, except where only a configuration can be at fault."""
+    return Q(pk=OuterRef("pk")) | Q(release=OuterRef("release"), has_proven_build=False)
 
 
 def _select_cause_time() -> Subquery:

@@ -14,6 +14,7 @@ from apps.releases.identity.deployment_identity import has_unique_suffix
 from apps.releases.identity.names import ReleaseName, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.targets.hosted_releases import can_serve_again
+from apps.releases.tracking.configuration import differ_only_in_configuration
 from apps.releases.tracking.confirmation import list_candidates
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
 from apps.releases.tracking.host import fetch_host_report
@@ -39,11 +40,11 @@ def get_by_identifier(environment: Environment, text: str, *, query_host: bool =
     _require_unambiguous(text, matches)
 
     # A commit or digest can match several deployments of one release. Prefer one that is not live, then one that is not
-    # faulty. The matches are latest first, so the latest wins a tie.
-    def get_sort_key(match: Deployment) -> tuple[bool, bool]:
+    # faulty. A faulty configuration comes last. The matches are latest first, so the latest wins a tie.
+    def get_sort_key(match: Deployment) -> tuple[bool, bool, bool]:
         is_live = match.pk == environment.live_id
-        is_faulty = bool(match.rolled_back_by) or match.good is False
-        return is_live, is_faulty
+        is_faulty = bool(match.rolled_back_by) or match.good is False or match.has_failed_verification
+        return is_faulty and match.is_configuration_change, is_live, is_faulty
 
     return min(matches, key=get_sort_key)
 
@@ -66,9 +67,9 @@ def _require_unambiguous(text: str, matches: list[Deployment]) -> None:
     releases = resolving.list_releases(matches)
     if len(releases) > 1:
         raise resolving.build_ambiguity_error(text, releases, advice="Specify the deployment ID.", field="target")
-    # A commit or a digest may match several deployments of one release. A version or a reference must match one.
+    # A commit or a digest may match several deployments of one release. So may a reconfigured version.
     is_reference_or_version = any(text == match.reference or _has_version(match, text) for match in matches)
-    if len(matches) > 1 and is_reference_or_version:
+    if is_reference_or_version and not differ_only_in_configuration(matches):
         references = ", ".join(match.reference for match in matches[: resolving.MAX_LISTED_CANDIDATES])
         raise InvalidInputError(
             f"More than one deployment matches {text}, such as {references}. Specify the deployment ID or reference.",

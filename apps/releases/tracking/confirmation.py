@@ -24,6 +24,7 @@ from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.merging import find_survivor, merge_deployments
+from apps.releases.tracking.variable_snapshots import store_hosted_configuration
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.outcomes import sanitise_url
@@ -71,6 +72,9 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
 
     _discover_missed(environment, report, entries, deployments)
     _store_provider_urls(entries)
+    for entry in entries:
+        if entry.deployment and entry.hosted:
+            store_hosted_configuration(entry.deployment, entry.hosted)
 
 
 def _find_last_registered(deployments: Sequence[Deployment]) -> Deployment | None:

@@ -12,6 +12,7 @@ from apps.providers.registry import get_provider
 from apps.releases.identity import deployment_identity
 from apps.releases.identity.linking import link_deployment
 from apps.releases.tracking.host import HostReport, get_hosting_connection, is_unfit
+from apps.releases.tracking.variable_snapshots import store_hosted_configuration
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.outcomes import sanitise_url
 
@@ -31,7 +32,10 @@ def get_or_create_release(
     else:
         references = hosted.references if hosted else (reference,)
         existing = _find_registered(environment, references)
-    return existing or _create_discovered_release(environment, reference, hosted, observed_at)
+    deployment = existing or _create_discovered_release(environment, reference, hosted, observed_at)
+    if hosted:
+        store_hosted_configuration(deployment, hosted)
+    return deployment
 
 
 def _create_discovered_release(

@@ -16,6 +16,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events
+from apps.deployments.configuration_models import format_variables
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.live_sources import SOURCE_RUN
 from apps.deployments.locks import lock_environment
@@ -23,6 +24,7 @@ from apps.deployments.models import Deployment, Environment, Pin
 from apps.deployments.verification import QUEUED_REASON, VerificationState
 from apps.releases.gate.pin_approvals import is_redeployment_approved
 from apps.releases.tracking import live_history
+from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.verdicts import ROLLED_BACK, Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import System, record_event
 
@@ -208,6 +210,8 @@ def set_live(
     if is_newly_live and verifies:
         request_verification(deployment)
 
+    if deployment.served_at is None:
+        record_configuration_change(deployment)
     deployment.served_at = deployment.served_at or since  # the first time that it went live
     deployment.went_live_at = since  # the latest time
     if not keeps_mark:
@@ -267,9 +271,13 @@ def describe_previous(previous: Deployment | None, deployment: Deployment) -> st
     """Return the name of the replaced deployment for an audit event, distinct from that of its successor."""
     if previous is None:
         return "unknown"
-    if previous.version == deployment.version:
-        return f"deployment {previous.reference} of the same version"
-    return previous.version
+    name = previous.version
+    if name == deployment.version:
+        name = f"deployment {previous.reference} of the same version"
+    change = compare_deployments(previous, deployment)
+    if change.variables:
+        return f"{name}; changed variables: {format_variables(change.variables)}"
+    return f"{name}, with another configuration" if change.is_configuration_changed else name
 
 
 def _start_live_period(environment: Environment, deployment: Deployment, since: datetime) -> bool:

@@ -28,6 +28,7 @@ from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.release_identity import has_same_code
 from apps.releases.identity.resolving import find_deployments, is_reported_version
+from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
 from apps.releases.tracking.host import UNFIT_KEY, HostReport, get_hosting_connection, is_unfit
@@ -398,7 +399,7 @@ def _resolve_reported_version(environment: Environment, version: str, observed_a
         return get_or_create_release(environment, reference=version, hosted=None, observed_at=observed_at)
     if not all(has_same_code(match, matches[0]) for match in matches):
         return None
-    return environment.live if environment.live in matches else matches[0]
+    return environment.live if environment.live in matches else select_current(matches)
 
 
 def has_fresh_host_report(environment: Environment) -> bool:

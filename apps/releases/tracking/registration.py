@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
 
@@ -26,6 +26,7 @@ from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.names import parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking import registration_rules
+from apps.releases.tracking.configuration import compare_deployments, record_configuration_change, select_current
 from apps.releases.tracking.confirmation import confirm_deployments, list_candidates
 from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
@@ -111,7 +112,18 @@ def _store_registration(
     environment: Environment, registration: Registration, report: HostReport | None, by: Actor, *, has_time: bool
 ) -> Deployment:
     """Create or update the registration's deployment, update the live release and write the audit event."""
-    deployment = _find_deployment(environment, registration, report)
+    live = environment.live
+    has_host = get_hosting_connection(environment) is not None
+    deployment = None
+    if live and not has_host and registration_rules.changes_configuration(live, registration, has_time=has_time):
+        registration = replace(
+            registration,
+            commit=registration.commit or live.commit,
+            image_digest=registration.image_digest or live.image_digest,
+            playbook=registration.playbook or live.playbook,
+        )
+    elif match := _find_deployment(environment, registration, report):
+        deployment = _find_served_configuration(environment, match, registration, report) or match
     # An amendment adds migrations or a good/bad status to an earlier registration. Check before merging the two.
     is_amendment = deployment is not None and registration_rules.is_amendment(deployment, registration)
     if deployment is None:
@@ -127,6 +139,8 @@ def _store_registration(
     link_deployment(deployment)
     mark_if_registered_as_rebuild(environment, deployment)
     live_status_suffix = _update_live_release(environment, deployment, registration, report, is_amendment=is_amendment)
+    if registration.env_changes:
+        record_configuration_change(deployment)
     names = get_deployment_names(deployment)
     record_event(
         events.DEPLOYMENT_REGISTERED,
@@ -182,6 +196,22 @@ def _find_deployment(
     return None
 
 
+def _find_served_configuration(
+    environment: Environment, match: Deployment, registration: Registration, report: HostReport | None
+) -> Deployment | None:
+    """Return the deployment that the host serves or is rolling out, if it is `match` with another configuration."""
+    is_backdated = timezone.now() - registration.deployed_at > registration_rules.MAX_RETRY_DELAY
+    if report is None or report.live is None or is_backdated or not match.configuration:
+        return None
+    hosted = report.deployments.get(report.live.moving_to or report.live.reference)
+    is_named_by_reference = registration.identity.has_own_reference and registration.reference == match.reference
+    if hosted is None or is_named_by_reference:
+        return None
+    served = get_or_create_listed(environment, hosted, report)
+    is_reconfigured = compare_deployments(match, served).is_configuration_only
+    return served if is_reconfigured and registration_rules.is_same_release(served, registration) else None
+
+
 def _find_seen_at_url(environment: Environment, identity: ReleaseIdentity) -> Deployment | None:
     """Return the unregistered deployment that the version endpoint reported under another name, such as its commit."""
     unregistered = environment.deployments.filter(discovered=True, confirmed=None).order_by("-deployed_at")
@@ -215,9 +245,10 @@ def _find_earlier_registration(
         matches = list(deployments.filter(Q(reference=identity.reference) | Q(aliases__contains=[identity.reference])))
     else:
         matches = list(deployments.filter(version__in=list_spellings(identity.version)).exclude(confirmed=True))
-    for deployment in matches:
-        if not deployment.confirmed and identity.is_repeat_of(ReleaseIdentity.from_deployment(deployment)):
-            return deployment
+    unconfirmed = [row for row in matches if not row.confirmed]
+    repeats = [row for row in unconfirmed if identity.is_repeat_of(ReleaseIdentity.from_deployment(row))]
+    if repeats:
+        return select_current(repeats)
 
     reference_owner = next((deployment for deployment in matches if deployment.reference == identity.reference), None)
     if reference_owner is None:
@@ -343,7 +374,10 @@ def _update_live_release(
     was_live_before = deployment.served_at is not None
     if was_live_before and deployed_at <= deployment.deployed_at:
         return ""  # a late report about a release that has since been replaced
-    if not should_assume_live(environment, deployed_at):
+    # A rollback blocks other builds, but not a new configuration of the live one.
+    live = environment.live
+    is_live_build = live and deployment.has_same_release(live) and deployment.deployed_at > live.deployed_at
+    if not should_assume_live(environment, deployed_at) and not (is_live_build and registration.env_changes):
         return format_not_live_reason(environment)
     _assume_live(environment, deployment, registration, is_amendment=is_amendment)
     return " (now live)"

@@ -118,13 +118,33 @@ def is_redeployment(environment: Environment, deployment: Deployment, registrati
     return deployment.went_live_at > registered_at
 
 
+def changes_configuration(live: Deployment, registration: Registration, *, has_time: bool) -> bool:
+    """Return True if the registration reports that the live build was deployed again, with changed variables.
+
+    It is False for a retry, and for the first registration of a deployment that was just seen at the public URL.
+    """
+    identity = registration.identity
+    if not registration.env_changes or not identity.is_repeat_of(ReleaseIdentity.from_deployment(live)):
+        return False
+    if live.discovered:
+        return registration.deployed_at - live.deployed_at > MAX_REGISTRATION_GAP
+    if identity.has_own_reference:
+        return not live.environment.deployments.filter(reference=identity.reference).exists()
+    if has_time:
+        return registration.deployed_at > live.deployed_at
+    is_recent = registration.deployed_at - (live.registered_at or live.created_at) <= MAX_RETRY_DELAY
+    is_retry = is_recent and live.verification_state == VerificationState.PENDING
+    return not (is_retry and registration.env_changes == live.env_changes)
+
+
 def is_new_attempt(
     environment: Environment, deployment: Deployment, registration: Registration, *, has_time: bool
 ) -> bool:
     """Return True if a pipeline has deployed the live deployment again. `has_time` is whether it sent `deployed_at`."""
     if environment.live_id != deployment.pk or deployment.discovered or not is_same_release(deployment, registration):
         return False
-    if get_updates(deployment, registration):  # it amends the earlier registration
+    # Any other update amends the earlier registration. Changed variables may be a change that the host does not show.
+    if get_updates(deployment, registration).keys() - {"env_changes"}:
         return False
     since_registration = registration.deployed_at - (deployment.registered_at or deployment.created_at)
     if deployment.went_live_at and is_redeployment(environment, deployment, registration):

@@ -14,6 +14,7 @@ from apps.deployments.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE
 from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
+from apps.releases.tracking.configuration import compare_deployments
 from apps.releases.tracking.live_release import (
     Run,
     describe_previous,
@@ -277,8 +278,10 @@ def _clear_marks_up_to(deployment: Deployment) -> None:
 
 
 def _is_same_release_again(previous: Deployment, deployment: Deployment, *, is_first_report: bool) -> bool:
-    """Return True if `deployment` is the same version and build as `previous`, so no new release went live."""
+    """Return True if `deployment` has the version, build and configuration of `previous`, so nothing changed."""
     if previous.version != deployment.version or not has_same_build(previous, deployment):
+        return False
+    if compare_deployments(previous, deployment).is_configuration_changed:
         return False
     if is_first_report:  # the provider's first report repeats what CI or the public URL has already reported
         return True

@@ -32,6 +32,8 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     for run in runs:
         verdicts = verdicts_by_release.get(run.target.release_id, []) if run.target.release_id else []
         verdict_kinds = {verdict.kind for verdict in verdicts if _applies(verdict, run)}
+        if run.target.good is False:  # a mark on a configuration is not among its release's verdicts
+            verdict_kinds.add(KNOWN_BAD)
         # A plan stores the requester's justification ("chosen_because") only if its target already had a verdict.
         if verdict_kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in verdict_kinds else "rolled back"
