@@ -231,7 +231,7 @@ def _clean_migration(migration: Mapping[str, object], field: str) -> StoredMigra
 def _clean_env_change(change: object, field: str) -> str | dict[str, str]:
     """Validate a changed environment variable: its name, or an object that describes it without its value."""
     if isinstance(change, str):
-        return clean_text(change, field, limit=200)
+        return clean_text(change.partition("=")[0], field, limit=200)  # never the value in "NAME=value"
     if not isinstance(change, Mapping) or not isinstance(change.get("name"), str):
         raise InvalidInputError("Expected a variable name, or an object with a “name” field.", field=field)
     if "value" in change:

@@ -308,6 +308,9 @@ def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verif
     register.add_argument(
         "--flag", action="append", default=[], help="feature flag shipped with this deployment (repeatable)"
     )
+    register.add_argument(
+        "--changed-variable", action="append", default=[], metavar="NAME", help="variable that changed (repeatable)"
+    )
     register.add_argument("--playbook", metavar="SLUG", help="playbook for rolling back this deployment")
     verify.add_argument("--again", action="store_true", help="start another verification of the live deployment")
     verify.add_argument("--wait", action="store_true", help="wait for the verdict")

@@ -128,6 +128,7 @@ def register(portal: PortalClient, args: Namespace) -> Deployment:
         "summary": args.summary,
         "flags": args.flag,
         "migrations": migrations,
+        "env_changes": [text.partition("=")[0] for text in args.changed_variable],  # a value is never sent
         "good": True if args.good else None,  # false would mark it as known bad
         "playbook": args.playbook,
     }
@@ -182,6 +183,8 @@ def _has_migrations(deployment: Deployment, migrations: list[Migration]) -> bool
 def format_registration(deployment: Deployment) -> str:
     """Format the registration, and whether the hosting provider lists the deployment."""
     lines = [f"Registered {deployment['version']} as {deployment['reference']}."]
+    if variables := deployment.get("changed_variables"):
+        lines.append(f"Changed variables: {', '.join(variables)}.")
     is_confirmed = deployment.get("confirmed")  # None if there is no hosting provider, or it was not checked
     if is_confirmed:
         lines.append("Confirmed by the hosting provider.")

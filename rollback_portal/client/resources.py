@@ -173,6 +173,7 @@ class Rollback(Approvable):
     service_name: NotRequired[str]
     environment: str
     target: Versioned
+    configuration_only: NotRequired[bool]
     approvals: Approvals
     steps: list[Step]
     findings: NotRequired[list[Finding]]
@@ -229,5 +230,6 @@ class Deployment(Versioned):
     aliases: NotRequired[list[str]]
     confirmed: NotRequired[bool | None]
     blocked_reason: NotRequired[str]
+    changed_variables: NotRequired[list[str]]
     good: bool | None
     migrations: list[Migration]

@@ -178,7 +178,8 @@ def format_title(rollback: Rollback) -> str:
     verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
     service_name = rollback.get("service_name", rollback["service"])  # older servers send only the slug
     location = f"{service_name} {rollback['environment']}"
-    return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}")
+    suffix = " (configuration only)" if rollback.get("configuration_only") else ""
+    return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}{suffix}")
 
 
 def format_status(approvals: Approvals, state: str) -> str:

@@ -43,6 +43,8 @@ class VerificationResult(TypedDict):
     version: str
     verification: Assessment
     target_status: NotRequired[Assessment]
+    configuration_change: NotRequired[bool]
+    changed_variables: NotRequired[list[str]]
 
 
 def parse_duration(text: str) -> int:
@@ -76,11 +78,15 @@ def get_exit_code(deployment: VerificationResult) -> int:
 def format_result(deployment: VerificationResult) -> str:
     verification = deployment["verification"]
     subject = f"{deployment['version']} of {deployment['service']} in {deployment['environment']}"
+    if deployment.get("configuration_change"):
+        subject += " after a configuration change"
     override = _find_override(deployment)
     state = "passed earlier" if override else verification["state"]
     if coverage := verification.get("coverage"):
         state = f"{state} ({coverage})"
     lines = [f"Verification of {subject}: {state}.", verification["reason"]]
+    if variables := deployment.get("changed_variables"):
+        lines.append(f"Changed variables: {', '.join(variables)}.")
     if override:
         lines.append(f"The result no longer counts as a pass. {override}")
     return sanitise("\n".join(filter(None, lines)))

@@ -66,7 +66,8 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
 def _build_ready_result(target: Target) -> CheckResult:
     days = target.age.days
     age = f"{days} day{pluralize(days)} ago" if days > 0 else "less than a day ago"
-    message = f"The target is {target.deployment.version}, deployed {age}. {target.eligibility.reason}"
+    suffix = " with its earlier configuration" if target.restores_configuration else ""
+    message = f"The target is {target.deployment.version}{suffix}, deployed {age}. {target.eligibility.reason}"
     return CheckResult(CheckName.TARGET, ReadinessState.READY, message)
 
 

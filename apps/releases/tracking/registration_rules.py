@@ -121,7 +121,7 @@ def is_redeployment(environment: Environment, deployment: Deployment, registrati
 def changes_configuration(live: Deployment, registration: Registration, *, has_time: bool) -> bool:
     """Return True if the registration reports that the live build was deployed again, with changed variables.
 
-    It is False for a retry, and for the first registration of a deployment that was just seen at the public URL.
+    It is False for a retry or an amendment, and for the first registration of what the public URL just showed.
     """
     identity = registration.identity
     if not registration.env_changes or not identity.is_repeat_of(ReleaseIdentity.from_deployment(live)):
@@ -130,11 +130,14 @@ def changes_configuration(live: Deployment, registration: Registration, *, has_t
         return registration.deployed_at - live.deployed_at > MAX_REGISTRATION_GAP
     if identity.has_own_reference:
         return not live.environment.deployments.filter(reference=identity.reference).exists()
+    has_same_variables = registration.env_changes == live.env_changes
+    if has_same_variables and is_amendment(live, registration):
+        return False
     if has_time:
         return registration.deployed_at > live.deployed_at
     is_recent = registration.deployed_at - (live.registered_at or live.created_at) <= MAX_RETRY_DELAY
     is_retry = is_recent and live.verification_state == VerificationState.PENDING
-    return not (is_retry and registration.env_changes == live.env_changes)
+    return not (is_retry and has_same_variables)
 
 
 def is_new_attempt(

@@ -24,6 +24,7 @@ from apps.playbooks.definition.approval_rule import build_playbook_rule, get_ste
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
+from apps.releases.tracking.variable_snapshots import diff_snapshots
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
@@ -441,10 +442,14 @@ def _list_unreverted(
             is_backward_compatible = migration.fit == Compatibility.SAFE
             if is_backward_compatible or not has_database_steps:
                 notes.append(_describe_kept_migration(migration))
-        notes += [
-            f"The setting {_get_setting_name(change)} keeps its current value and is not reverted"
-            for change in changes_since_target.env_changes
-        ]
+        kept_names = [_get_setting_name(change) for change in changes_since_target.env_changes]
+        if proposal_input.previous and proposal_input.target.configuration:
+            # These variables are part of the host's deployments, so its adapter says whether they are restored.
+            hosted_names = {
+                change.name for change in diff_snapshots(proposal_input.previous, proposal_input.target) or ()
+            }
+            kept_names = [name for name in kept_names if name not in hosted_names]
+        notes += [f"The setting {name} keeps its current value and is not reverted" for name in kept_names]
     for read in provider_reads:
         notes += read.provider.list_lasting_effects_for(read.access, read.call)
     return list(dict.fromkeys(notes))

@@ -336,7 +336,9 @@ def _list_releases_since(since: datetime, live: Deployment) -> list[Deployment]:
     """Return the releases from `since` on that may have been live, latest first."""
     releases = Deployment.objects.filter(environment_id=live.environment_id, deployed_at__gte=since)
     was_live = Q(deployed_at__lte=live.deployed_at) | Q(served_at__isnull=False)
-    releases = releases.filter(was_live).only("version", "deployed_at", "migrations", "migrations_reported")
+    releases = releases.filter(was_live).only(
+        "version", "deployed_at", "migrations", "migrations_reported", "is_configuration_change"
+    )
     return list(releases.order_by("-deployed_at", "-pk"))
 
 
@@ -364,7 +366,8 @@ def _build_verdict(
 
     # The rollback replaces the live release too, even if that was deployed before the target.
     replaced_releases = later_releases if live in later_releases else [*later_releases, live]
-    unreported_versions = [release.version for release in replaced_releases if not release.has_migration_report]
+    new_builds = [release for release in replaced_releases if not release.is_configuration_change]
+    unreported_versions = [release.version for release in new_builds if not release.has_migration_report]
     if not unreported_versions:
         return verdict
     return replace(verdict, unknown_reason=f"Migrations were not reported for {format_names(unreported_versions)}.")

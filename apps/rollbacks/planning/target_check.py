@@ -9,12 +9,14 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
+from apps.deployments.configuration_models import format_variables
 from apps.deployments.image_models import ImageState
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import get_release_visibility
 from apps.releases.targets import candidates
 from apps.releases.targets.eligibility import VERDICT_STATUSES, get_eligibility
 from apps.releases.targets.staleness import describe_staleness
+from apps.releases.tracking.configuration import compare_deployments
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_status import get_live_status
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
@@ -85,11 +87,6 @@ def list_target_warnings(
     if verdict:  # the target was itself rolled back, or is known bad
         notice = _describe_verdict(target, verdict, by)
         warnings.append(f"{notice} Reason for selecting it: {reason}" if reason else notice)
-    if is_configuration_only(target, previous, kind):
-        warnings.append(
-            f"Configuration-only rollback: the target runs the same code as {previous}, which it replaces. It will not "
-            "fix a fault in that code."
-        )
     warnings += _list_host_warnings(environment, target, is_rollback=is_rollback)
     if stuck := environment.stuck_release:
         warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
@@ -97,10 +94,23 @@ def list_target_warnings(
         warnings.append(f"The live release could not be confirmed. {warning}")
 
     findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
+    if previous and is_configuration_only(target, previous, kind):
+        findings.append(_describe_configuration(target, previous))
     if is_rollback and changes_deployment:
         findings += _describe_target(environment, target, previous)
         findings += _describe_images(target, reason)
     return findings
+
+
+def _describe_configuration(target: Deployment, previous: Deployment) -> Finding:
+    """Return a warning that the code stays the same, with the names of the variables that differ."""
+    text = (
+        f"Configuration-only rollback from deployment {previous.reference} to {target.reference}. Both run the same "
+        f"code, {target.version}, so it will not fix a fault in that code."
+    )
+    if variables := compare_deployments(previous, target).variables:
+        text += f" Variables that differ: {format_variables(variables)}."
+    return {"level": "warning", "code": f"{TARGET_FINDING_PREFIX}configuration_only", "text": text}
 
 
 def _list_host_warnings(environment: Environment, target: Deployment, *, is_rollback: bool) -> list[str]:

@@ -131,7 +131,9 @@ def _build_release_title(subject: str, plan: PlanDocument) -> Title | None:
     if plan["kind"] == "forward":
         return Title(f"Roll {subject} forward to {destination}", f"roll-forward of {subject}")
     if plan.get("configuration_only"):
-        destination += " (configuration only)"
+        return Title(
+            f"Roll back {subject} to {destination} (configuration only)", f"configuration rollback of {subject}"
+        )
     return Title(f"Roll back {subject} to {destination}", f"rollback of {subject}")
 
 
