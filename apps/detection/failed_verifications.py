@@ -42,6 +42,8 @@ class VerificationFailure:
     def title(self) -> str:
         """The headline for notifications and for the incident."""
         title = f"{self.deployment.version} failed verification in {self.deployment.environment}"
+        if note := self.deployment.configuration_note:
+            title += f" after a {note}"
         return Truncator(title).chars(MAX_TITLE_LENGTH)
 
     @property
